@@ -23,12 +23,14 @@ type initCmd struct {
 	Renew       bool     `help:"Issue new certificates, from the newest CA."`
 	NewCA       bool     `name:"new-ca" help:"Add a CA to ca.pem. Once all callers trust it, pass --renew."`
 	RetireCA    bool     `name:"retire-ca" help:"Remove the older CAs from ca.pem, after --renew."`
-	Remove      []string `placeholder:"HOST" help:"Take these nodes out of all lists. Their directories stay."`
+	Remove      []string `placeholder:"HOST" help:"Take these nodes out of all lists. Their directories stay, and deploy.sh stops them."`
+	Monitor     string   `placeholder:"HOST" help:"From now on, let deploy.sh replace the Prometheus and Alertmanager configs of this machine, or of \"none\"."`
 }
 
 func (*initCmd) Help() string {
-	return `It needs no network, and prints the commands that deploy these files:
+	return `It needs no network, and writes these files:
 
+    DIR/deploy.sh    makes the machines run them; see its --help
     DIR/HOST/        that machine's /etc/openclaw-edge
     DIR/client.env   OPENCLAW_URLS and OPENCLAW_API_TOKEN, for applications
     DIR/ca.pem       the CA that applications must trust
@@ -64,7 +66,7 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 		}
 	}
 	report, err := setup.Run(setup.Options{
-		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
+		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Monitor: c.Monitor, Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
 		CheckFlags: checkFlags,
 	}, time.Now())
 	fmt.Print(report.Text)

@@ -38,7 +38,7 @@ func commandsUnder(t *testing.T, page, heading string) (scripts []string) {
 // slackExample is the checklist's placeholder.
 const slackExample = "https://hooks.slack.com/services/your-webhook"
 
-func TestTheChecklistHasAtMost20Commands(t *testing.T) {
+func TestTheChecklistHasAtMost12Commands(t *testing.T) {
 	commands, times := 0, 1
 	for line := range strings.Lines(strings.Join(checklist(t, "Set up a production cluster"), "")) {
 		switch {
@@ -51,7 +51,7 @@ func TestTheChecklistHasAtMost20Commands(t *testing.T) {
 		}
 	}
 	t.Log(commands, "commands")
-	if commands > 20 {
+	if commands > 12 {
 		t.Error("too many")
 	}
 }
@@ -117,13 +117,13 @@ func TestTheChecklist(t *testing.T) {
 	f.awaitNodes(3)
 
 	defer f.load()()
-	f.Follow(f.Run(checklist(t, "Add and remove nodes")[0]))
+	f.Run(checklist(t, "Add and remove nodes")[0])
 	f.awaitNodes(4)
 	f.Await("curl -s monitor.example:9093/api/v2/receivers", "failover-edge-4.example")
 	f.connectClients()
 
 	f.Run("cp -r production before")
-	f.Follow(f.Run(checklist(t, "Renew the certificates")[0]))
+	f.Run(checklist(t, "Renew the certificates")[0])
 	for _, host := range fleetHosts {
 		f.Run(fmt.Sprintf("! cmp {before,production}/%s/edge.pem", host))
 		f.Await(fmt.Sprintf("openssl s_client -connect %s:8080 | openssl x509 | cmp - production/%[1]s/edge.pem", host))
@@ -131,7 +131,7 @@ func TestTheChecklist(t *testing.T) {
 	f.Run("cmp {before,production}/ca.pem")
 	f.connectClients()
 
-	f.Follow(f.Run("openclaw-edge init production --remove edge-4.example"))
+	f.Run("openclaw-edge init production --remove edge-4.example; production/deploy.sh")
 	f.awaitNodes(3)
 }
 

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +23,9 @@ import (
 // Nodes are the machines on which Start runs a node. The first is in the callers' region.
 var Nodes = []string{"edge-1.example", "edge-2.example", "edge-3.example"}
 
+// Spares are further machines, on which Start runs no node.
+var Spares = []string{"edge-4.example", "edge-5.example", "edge-6.example"}
+
 // SlackURL is the webhook of the imitation of Slack.
 const SlackURL = "http://cloud.example/slack"
 
@@ -34,7 +36,7 @@ type Options struct {
 	Callers    []string      // the names of further machines in the first region, which become the nodes' trusted_proxies
 	Stores     bool          // adds Redis with TLS, and an imitation of Cloudflare KV
 	Monitoring bool          // adds Prometheus and Alertmanager on monitor.example, and imitations of PagerDuty and Slack
-	Memory     int           // bytes for each of Nodes, as the limit of a cgroup, or else as --max-memory; 0 is the machine's memory
+	Memory     int           // bytes for each node, as the limit of a cgroup, or else as --max-memory; 0 is the machine's memory
 
 	Flags       string   // added to the first init
 	Edit        string   // a sed script for the edge.yaml that init writes
@@ -57,7 +59,7 @@ type Cluster struct {
 //go:embed standins
 var standins embed.FS
 
-// Start boots the machines, deploys the files of init with the commands that it prints, and waits until all nodes are ready.
+// Start boots the machines, deploys the files of init with its deploy.sh, and waits until all nodes are ready.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := Boot(t, o)
@@ -66,7 +68,10 @@ func Start(t testing.TB, o Options) *Cluster {
 		create = "CF_API_TOKEN=your-kv-token REDIS_PASSWORD=your-redis-password " + create +
 			" --kv-account your-account-id --kv-namespace your-namespace-id --redis-url rediss://redis.example:6379"
 	}
-	printed := c.Run(create)
+	if o.Monitoring {
+		create += " --monitor monitor.example"
+	}
+	c.Run(create)
 	proxies := []string{"127.0.0.1"}
 	for _, name := range o.Callers {
 		proxies = append(proxies, c.Addr(name))
@@ -79,8 +84,7 @@ func Start(t testing.TB, o Options) *Cluster {
 		openclaw-edge init production
 		printf %%s your-pagerduty-key > production/monitoring/secrets/pagerduty_key
 		printf %%s %s > production/monitoring/secrets/slack_url`, strings.Join(proxies, ", "), SlackURL))
-	c.Follow(printed)
-	c.AwaitReady(Nodes...)
+	c.Run("production/deploy.sh")
 	return c
 }
 
@@ -115,7 +119,7 @@ func Boot(t testing.TB, o Options) *Cluster {
 	if o.Stores || o.Monitoring {
 		local = append(local, "cloud.example")
 	}
-	c.bootRegions(o.RoundTrip, local, Nodes[1:2], Nodes[2:], []string{"edge-4.example"})
+	c.bootRegions(o.RoundTrip, local, Nodes[1:2], Nodes[2:], Spares)
 	c.startServices()
 	return c
 }
@@ -140,7 +144,7 @@ func (c *Cluster) makeDir() {
 
 // limitMemory writes the script that systemctl runs before it starts a node. Call it before the machines boot, so that the cgroups outlast them.
 func (c *Cluster) limitMemory(bytes int) {
-	for _, host := range Nodes {
+	for _, host := range slices.Concat(Nodes, Spares) {
 		script, ok := cgroup.WithMemory(c.t, bytes)
 		if !ok {
 			script = fmt.Sprint("OPENCLAW_MAX_MEMORY=", bytes)
@@ -169,21 +173,6 @@ func (c *Cluster) startServices() {
 	if c.machines["monitor.example"] != nil {
 		c.Run("ssh monitor.example systemctl start monitoring")
 		c.Await("curl -fs monitor.example:9090/-/ready; curl -fs monitor.example:9093/-/ready")
-	}
-}
-
-var printedCommand = regexp.MustCompile(`(?m)^  (rsync|ssh) .*`)
-
-// Follow runs the commands in an output of init, except those that verify the cluster, and those for a HOST that the reader chooses. Without
-// Monitoring, it leaves out those for the alerts.
-func (c *Cluster) Follow(printed string) {
-	c.t.Helper()
-	printed, _, _ = strings.Cut(printed, "Verify")
-	for _, line := range printedCommand.FindAllString(printed, -1) {
-		lacksMonitor := strings.Contains(line, "root@MONITOR") && c.machines["monitor.example"] == nil
-		if !lacksMonitor && !strings.Contains(line, "root@HOST") {
-			c.Run(strings.ReplaceAll(line, "MONITOR", "monitor.example"))
-		}
 	}
 }
 

@@ -47,7 +47,10 @@ func (l *life) renew() {
 
 func (l *life) replaceCA() {
 	const forCallers = "give all callers the new production/ca.pem"
-	steps := l.steps("operations/deploy.md", "Replace the CA", 3)
+	var steps []string
+	for _, m := range regexp.MustCompile("(?m)^\\d\\. `(--[a-z-]+)`").FindAllStringSubmatch(manual(l.t, "operations/deploy.md"), -1) {
+		steps = append(steps, "openclaw-edge init production "+m[1])
+	}
 	l.Run("cp production/ca.pem old-ca.pem")
 	l.deploy(steps[0], forCallers)
 	l.callers.configure("ca.pem")

@@ -93,12 +93,16 @@ func (l *life) steps(page, heading string, count int) []string {
 	return steps
 }
 
-// deploy runs a script that ends with init, and then the commands that init prints. It returns that output.
-func (l *life) deploy(script string, want ...string) string {
+// deploy runs a script, and then init and deploy.sh unless the script does.
+func (l *life) deploy(script string, want ...string) {
 	l.t.Helper()
-	printed := l.Run(script, want...)
-	l.Follow(printed)
-	return printed
+	if !strings.Contains(script, "openclaw-edge init") {
+		script += "\nopenclaw-edge init production"
+	}
+	if !strings.Contains(script, "deploy.sh") {
+		script += "\nproduction/deploy.sh"
+	}
+	l.Run(script, want...)
 }
 
 // onNodes runs a command on each node's machine.
@@ -132,7 +136,7 @@ func (l *life) upgrade() {
 	l.Run("! " + rules)
 	loaded := "curl -fs monitor.example:9090/api/v1/rules | jq -c '[.data.groups[].rules[] | [.name, .query, .annotations]]'"
 	before := l.Run(loaded, "OpenClaw")
-	l.deploy("openclaw-edge init production")
+	l.deploy("openclaw-edge init production --monitor monitor.example")
 	l.Run(rules)
 	l.Eventually(func() error {
 		if l.Run(loaded, "OpenClaw") == before {

@@ -5,7 +5,6 @@ import (
 	"path"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/openclaw/edge/node/config"
 )
@@ -57,21 +56,4 @@ func (g *generator) keepDifferent(n node, name string) error {
 func keysFile(config string) string {
 	gossip, _ := settingsIn(config)["gossip"].(map[string]any)
 	return path.Clean(fmt.Sprint(gossip["keys_file"]))
-}
-
-// needsRestart reports whether two configs differ in a setting that a reload does not apply.
-func needsRestart(old, next string) bool {
-	return !reflect.DeepEqual(withoutReloadable(old), withoutReloadable(next))
-}
-
-func withoutReloadable(text string) map[string]any {
-	settings := settingsIn(text)
-	for _, name := range strings.Fields("version compatibility_level log_denials limits keys groups plans networks jwt ratings envoy webhook") {
-		delete(settings, name)
-	}
-	gossip, _ := settings["gossip"].(map[string]any)
-	for _, name := range strings.Fields("join voters keys keys_file") {
-		delete(gossip, name)
-	}
-	return settings
 }

@@ -81,14 +81,15 @@ func TestNamedFilesFollowTheConfig(t *testing.T) {
 	warns(t, "a/clients.pem is missing", "b/clients.pem is missing", "c/clients.pem is missing")
 	for _, host := range []string{"b", "c"} {
 		put(t, host+"/clients.pem", bundle(t, "from "+host))
-		contains(t, warns(t).Text, "a/clients.pem prod/", "b/clients.pem prod/", "c/clients.pem prod/")
+		warns(t)
+		contains(t, tree(t)[deployFile], " a/clients.pem", " b/clients.pem", " c/clients.pem")
 		contains(t, tree(t)["a/clients.pem"], "from "+host)
 	}
 	put(t, "a/clients.pem", bundle(t, "one"))
 	put(t, "b/clients.pem", bundle(t, "another"))
 	before := tree(t)
 	warns(t, "prod/a/clients.pem, prod/b/clients.pem")
-	changedSince(t, before)
+	changedSince(t, before, stateFile)
 	edit(t, "b/edge.yaml", "./clients.pem", "sub/clients.pem")
 	warns(t, "sub/clients.pem")
 }
@@ -97,7 +98,8 @@ func TestANodesOwnKeyIsDeployedButNotShared(t *testing.T) {
 	create(t, Options{Nodes: three})
 	edit(t, "a/edge.yaml", "edge.key", "own.key")
 	put(t, "a/own.key", "secret")
-	contains(t, warns(t, "b/own.key is missing", "c/own.key is missing").Text, "a/own.key prod/a/install.sh root@a")
+	warns(t, "b/own.key is missing", "c/own.key is missing")
+	contains(t, tree(t)["a/install.sh"], digest("secret")+" own.key")
 }
 
 func TestCommandsCanPresentTheNodesCertificate(t *testing.T) {

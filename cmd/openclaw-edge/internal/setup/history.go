@@ -2,7 +2,6 @@ package setup
 
 import (
 	"crypto/sha256"
-	_ "embed"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -13,13 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-const (
-	installFile = "install.sh"
-	maxVersions = 100 // of one file
-)
-
-//go:embed install.sh
-var installScript string
+const maxVersions = 100 // of one file
 
 // history has the digests of the versions of each file for a machine, by its name in the directory. The latest comes last.
 type history map[string][]string
@@ -44,7 +37,7 @@ func (g *generator) isChanged(name string) bool {
 
 // nodeFiles returns the names of the files that belong on a node's machine.
 func nodeFiles(n node, config string) (names []string) {
-	for _, name := range slices.Concat([]string{configFile, environmentFile, gossipKeyFile, caFile}, slices.Collect(maps.Keys(filesIn(config)))) {
+	for _, name := range slices.Concat([]string{configFile, environmentFile, gossipKeyFile, caFile, revisionFile}, slices.Collect(maps.Keys(filesIn(config)))) {
 		if isBeside(name) {
 			names = append(names, n.file(name))
 		}
@@ -66,8 +59,8 @@ func (g *generator) monitoringFiles() []string {
 	return slices.Compact(names)
 }
 
-// beginHistory takes the files of a directory without a history for those that the machines have. So no command deploys its secrets, which may have
-// been rotated on the machines alone.
+// beginHistory takes the files of a directory without a history for those that the machines have. A secret that was
+// rotated on the machines alone is then unknown, so install.sh does not replace it.
 func (g *generator) beginHistory() {
 	g.before.History = history{}
 	names := g.monitoringFiles()
@@ -87,16 +80,10 @@ func (g *generator) beginHistory() {
 	}
 }
 
-// record finds the files that the machines lack, and writes the scripts that install them.
-func (g *generator) record() error {
-	g.History = history{}
-	maps.Copy(g.History, g.before.History)
-	for _, n := range g.recipients() {
-		g.recordMachine(n.Host, nodeFiles(n, g.Config))
-	}
-	g.recordMachine(monitoringDir, g.monitoringFiles())
-	for _, name := range g.deploy[monitoringDir] {
-		if !strings.HasSuffix(name, ".yml") {
+// checkMonitoring validates the monitoring files that have changed.
+func (g *generator) checkMonitoring() error {
+	for _, name := range g.monitoringFiles() {
+		if !strings.HasSuffix(name, ".yml") || !g.isChanged(name) {
 			continue
 		}
 		if err := yaml.Unmarshal([]byte(g.dir.readText(name)), new(any)); err != nil {
@@ -104,26 +91,4 @@ func (g *generator) record() error {
 		}
 	}
 	return nil
-}
-
-func (g *generator) recordMachine(machine string, names []string) {
-	var known, outdated []string
-	for _, name := range names {
-		isHeldBack := g.conflicts[name] && len(g.History[name]) > 0
-		if g.isChanged(name) && !isHeldBack {
-			text, _ := g.dir.read(name)
-			g.History.add(name, digest(text))
-			g.deploy[machine] = append(g.deploy[machine], name)
-		}
-		for _, sum := range g.History[name] {
-			line := sum + " " + strings.TrimPrefix(name, machine+"/")
-			known = append(known, line)
-			if !g.History.isLatest(name, sum) {
-				outdated = append(outdated, line)
-			}
-		}
-	}
-	lines := func(all []string) string { return shellWord(strings.Join(all, "\n")) }
-	script := strings.NewReplacer("@ID@", shellWord(g.ID), "@KNOWN@", lines(known), "@OUTDATED@", lines(outdated)).Replace(installScript)
-	g.dir.write(machine+"/"+installFile, script, private)
 }

@@ -1,10 +1,13 @@
 #!/bin/sh
-# Installs the files beside it, on the machine to which they were copied. openclaw-edge init writes this script, and prints the commands that run it.
+# Makes this machine run the files beside this script. openclaw-edge init writes it, and deploy.sh
+# copies and runs it. It is safe to repeat.
 #
-#   sh /etc/openclaw-edge/.new/install.sh start|reload|restart [force]
-#   sh /etc/prometheus/.new/install.sh alerts [force]
+#   sh /etc/openclaw-edge/.new/install.sh start|reload|restart|stop [overwrite|force]
+#   sh /etc/prometheus/.new/install.sh alerts [overwrite|force]
 #
-# It replaces only files that came from the same directory of init, and keeps them in .replaced.
+# start starts, reloads or restarts the node, whichever it needs. reload starts no node, restart
+# always restarts it, and stop is for a removed one. overwrite also replaces a file that was edited
+# on this machine, and force overrides every check. Replaced files are kept in .replaced.
 set -efu
 IFS='
 '
@@ -12,49 +15,89 @@ directory=@ID@
 # The digest and the name of each file that the directory has had for this machine, and of those that it has replaced since.
 known=@KNOWN@
 outdated=@OUTDATED@
+conflicts=@CONFLICTS@ # files with other edits than the other nodes' copies
+read_once=@READ_ONCE@ # files that a node reads only when it starts
+remaining=@REMAINING@ # the names of the cluster's nodes, if this one was removed
+revision=init.revision
 
+say() { echo "$(uname -n): $1"; }
 fail() {
-	echo "$(uname -n): $1" >&2
+	say "$1" >&2
 	exit 1
 }
-refuse() { [ "$force" = force ] || fail "nothing was installed, because $1 To install anyway, repeat both commands, and add the word force to the second."; }
+# refuse PROBLEM [WORD] fails, unless the operator has passed that word or force.
+refuse() {
+	[ "$override" = force ] || [ "$override" = "${2-force}" ] ||
+		fail "$outcome, because $1 To go on anyway, pass --${2-force} to deploy.sh, or the word ${2-force} to install.sh."
+}
 version() { printf '%s %s\n' "$(sha256sum <"$1/$2" | cut -c1-32)" "$2"; }
 has() { printf '%s\n' "$1" | grep -qxF -- "$2"; }
-is_ours() { has "$known" "$(version "$etc" "$1")" || has "$(cat "$etc/.installed" 2>/dev/null)" "$directory $(version "$etc" "$1")"; }
+is_ours() {
+	[ -e "$etc/$1" ] || return 1
+	has "$known" "$(version "$etc" "$1")" || has "$(cat "$etc/.installed" 2>/dev/null)" "$directory $(version "$etc" "$1")"
+}
 keys() { tr -d '\0' <"$1/gossip.key" | sed 's/#.*//' | grep -oE '[A-Za-z0-9+/_-]{22,}'; }
 tokens() { sed -n "s/^$2=//p" "$1/environment" | tail -n 1 | tr -d "\"' \r" | tr , '\n' | grep .; }
+systemctl() { command systemctl "$@" 9<&-; } # a service must not inherit the lock
 is_running() { openclaw-edge health >/dev/null 2>&1; }
-lacks_voter() { openclaw-edge members -o json 2>/dev/null | tr -d ' \n' | tr '}' '\n' | grep '"state":"unreachable"' | grep -q '"voter":true'; }
+is_ready() { openclaw-edge health --ready >/dev/null 2>&1; }
+# objects COMMAND prints each JSON object of its output on one line.
+objects() { openclaw-edge "$1" -o json 2>/dev/null | tr -d ' \n' | tr '}' '\n'; }
+# peers DIRECTORY says which peers accept or reject the keys in a directory. Earlier releases say nothing.
+peers() { openclaw-edge check --peers "$1/edge.yaml" 2>/dev/null | grep '^peer ' | grep -vF " $(tokens "$etc" OPENCLAW_ADVERTISE) " || true; }
+count() { echo "$2" | grep -c " $1 " || true; }
+# within SECONDS CONDITION
+within() {
+	for _ in $(seq "$1"); do
+		if "$2"; then return 0; fi
+		sleep 1
+	done
+	return 1
+}
 
 # A running node reads edge.yaml at once, so that follows the files which it names. The marker of a completed first start comes last.
 list_changes() {
-	for file in $(find . -type f ! -name '.*' ! -name install.sh ! -name edge.yaml ! -path "./$marker" | sed 's#^\./##' | sort) edge.yaml "$marker"; do
+	for file in $(find . -type f ! -name '.*' ! -name install.sh ! -name $revision ! -name edge.yaml ! -path "./$marker" | sed 's#^\./##' | sort) edge.yaml "$marker"; do
 		if [ -f "$file" ] && ! cmp -s "./$file" "$etc/$file"; then printf '%s\n' "$file"; fi
 	done
 }
 
 check_origin() {
+	[ ! -e "$etc/$revision" ] || is_ours $revision ||
+		refuse "this machine has the files of another directory of init, or of a newer copy of this one. Use that directory, or recover it from the running machines."
 	for file in $changes; do
-		! has "$outdated" "$(version . "$file")" || refuse "$file is not the latest version, and may be left from an interrupted copy. Run init, and deploy again."
+		! has "$outdated" "$(version . "$file")" || refuse "$file is not the latest version. Run init, and deploy again."
 		[ -e "$etc/$file" ] || continue
 		case $file in *.yaml | *.yml) [ -e "$etc/$marker" ] || continue ;; esac # a package's sample
-		is_ours "$file" ||
-			refuse "the existing $etc/$file was edited on this machine, or is from another directory of init. Merge such an edit into the directory before you replace it. If the directory is lost, recover it from the running machines, as the manual describes."
+		! has "$conflicts" "$file" || refuse "$file has other edits than another node's copy. Merge them in the directory, and run init."
+		if is_ours "$file"; then continue; fi
+		is_ours $revision || is_ours "$marker" || is_ours gossip.key || is_ours ca.pem ||
+			refuse "the existing $etc/$file is from another directory of init. If that is lost, recover it from the running machines, as the manual describes."
+		refuse "the existing $etc/$file was edited on this machine. Merge that edit into the directory first." overwrite
 	done
-	for file in $(printf '%s\n' "$known" | cut -d' ' -f2- | uniq); do
-		if [ -f "$file" ] || [ ! -f "$etc/$file" ]; then continue; fi
-		! has "$outdated" "$(version "$etc" "$file")" ||
-			refuse "this machine has missed a change of $file. Finish that step: copy all of its files, run this script with start, and update the callers if they need it."
-		is_ours "$file" || echo "$(uname -n): warning: $etc/$file differs from the directory's, which new nodes get; copy it back" >&2
+	for file in $(printf '%s\n' "$known" | cut -d' ' -f2- | uniq); do # for commands that copy only some files
+		if [ -f "$file" ] || [ ! -f "$etc/$file" ] || [ "$file" = $revision ]; then continue; fi
+		! has "$outdated" "$(version "$etc" "$file")" || refuse "this machine has missed a change of $file. Run deploy.sh."
+		is_ours "$file" || say "warning: $etc/$file differs from the directory's, which new nodes get; copy it back" >&2
 	done
 }
 
-# init has judged the step from the previous version of a file. These checks are for a machine that has missed one.
-check_rotations() {
-	if has "$changes" gossip.key && [ -e "$etc/gossip.key" ]; then
-		has "$(keys .)" "$(keys "$etc" | head -n 1)" && has "$(keys "$etc")" "$(keys . | head -n 1)" ||
-			refuse "gossip.key would cut this node off. Deploy each of the three steps of a rotation to all nodes before the next."
-	fi
+# New keys must not cost this node a peer, unless more peers accept them than the old ones. If no
+# peer responds, a running node must not skip a step.
+check_keys() {
+	has "$changes" gossip.key && [ -e "$etc/gossip.key" ] || return 0
+	with_new=$(peers .)
+	if [ "$(count rejects "$with_new")" != 0 ]; then
+		with_old=$(peers "$etc")
+		lost=$(echo "$with_old" | grep ' accepts ' | grep -vxF "$with_new") || true
+		[ "$(count accepts "$with_new")" -gt "$(count accepts "${lost:+$with_old}")" ]
+	elif [ "$running" ] && [ "$(count accepts "$with_new")" = 0 ]; then
+		has "$(keys .)" "$(keys "$etc" | head -n 1)" && has "$(keys "$etc")" "$(keys . | head -n 1)"
+	fi || refuse "gossip.key would cut this node off from a peer. Deploy each of the three steps of a rotation to all nodes before the next; to go back one, undo its edit."
+}
+
+# init has judged the step from the previous version. This check is for a machine that has missed one.
+check_tokens() {
 	previous=$(printf '%s\n' "$outdated" | grep ' environment$' | tail -n 1)
 	[ "$previous" != "$(version "$etc" environment)" ] || return 0
 	for variable in OPENCLAW_API_TOKEN OPENCLAW_READ_TOKEN OPENCLAW_ADMIN_TOKEN; do
@@ -63,22 +106,33 @@ check_rotations() {
 	done
 }
 
-check_node() {
-	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
-	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
-	[ "$running" ] || return 0
-	check_rotations
-	[ "$action" = restart ] || return 0
-	for _ in 1 2 3 4 5; do
-		lacks_voter || return 0
-		sleep 1
+# A node is dispensable if a voter is to spare and none is still starting, or if it is outside any majority.
+# One or two voters never have one to spare.
+is_dispensable() {
+	members=$(objects members)
+	case $members in
+	*'"spare_voters":'[1-9]*) [ -z "$was_ready" ] || ! objects status | grep -qE '"id":"(not_ready|load_stalled)"' ;;
+	*'"spare_voters":-'*) [ -z "$was_ready" ] && ! is_ready ;;
+	*) [ "$(echo "$members" | grep -c '"voter":true')" -lt 3 ] && ! echo "$members" | grep '"state":"unreachable"' | grep -q '"voter":true' ;;
+	esac
+}
+check_majority() {
+	[ "$override" = force ] || within 20 is_dispensable || refuse "a voter is unreachable or not ready, so a restart could cost the majority. See openclaw-edge members."
+}
+
+# is_handed_over sets lacking to a remaining node that is no ready voter with all data of this node.
+is_handed_over() {
+	voters=$(objects members | grep '"state":"alive"' | grep '"voter":true' | grep -E '"lag_ms":[0-9]{1,3}[.,]' | grep -vE '"(no_log|syncing)":true') || true
+	unfit=$(objects status | grep -E '"reason":|"id":"(not_ready|data_incomplete|load_stalled|no_majority|strict_unavailable)"') || true
+	for lacking in $remaining; do
+		echo "$voters" | grep -qF "\"node\":\"$lacking\"" || return 1
+		! echo "$unfit" | grep -qF "\"$lacking\"" || return 1
 	done
-	refuse "a voter is unreachable, so a restart could cost the majority. See openclaw-edge members."
 }
 
 install_files() {
-	for file in $changes; do
-		if [ -e "$etc/$file" ]; then
+	for file; do
+		if [ -e "$etc/$file" ] && [ ! -e "$kept/$file" ] && [ "$file" != $revision ]; then
 			(umask 077 && mkdir -p "$(dirname "$kept/$file")")
 			cp -p "$etc/$file" "$kept/$file"
 		fi
@@ -87,76 +141,126 @@ install_files() {
 		chgrp "$group" "./$file"
 		chmod 640 "./$file"
 		mv -f "./$file" "$etc/$file"
-		echo "$(uname -n): installed $etc/$file"
+		[ "$file" = $revision ] || say "installed $etc/$file"
 	done
-	[ ! -d "$kept" ] || echo "$(uname -n): the previous files are in $kept"
 }
 
-# A node that was running must be ready again before the next one stops.
+# install_revision fails if there is no new one. It comes last, because the node reports it as loaded.
+install_revision() { [ -f $revision ] && ! cmp -s $revision "$etc/$revision" && install_files $revision; }
+
+# A node that was ready must be ready again before the next one stops.
 restart() {
 	systemctl restart openclaw-edge || return 1
-	rm -f "$etc/.restart"
-	[ "$running" ] || return 0
 	waited=0
-	until why=$(openclaw-edge health --ready 2>&1); do
+	until why=$(openclaw-edge health ${was_ready:+--ready} 2>&1); do
 		systemctl is-active openclaw-edge >/dev/null || return 1
 		waited=$((waited + 1))
-		[ $((waited % 10)) != 0 ] || echo "$(uname -n): waiting until the node is ready: $why"
+		[ $((waited % 10)) != 0 ] || say "waiting until the node is ready: $why"
 		sleep 1
 	done
 }
 
 roll_back() {
-	for file in $changes; do
-		[ ! -e "$kept/$file" ] || cp -p "$kept/$file" "$etc/$file"
-	done
+	[ ! -d "$kept" ] || cp -p $(find "$kept" -type f) "$etc"
 	systemctl reset-failed openclaw-edge || true
 	restart || fail "the node does not start, not even with its previous files; see journalctl -u openclaw-edge"
+	rm -f "$etc/.restart"
 	fail "the node did not start with the new files, and runs with the previous ones again; see journalctl -u openclaw-edge"
 }
 
-action=${1-} force=${2-} running=
+# While a restart is due, .restart names the previous files, so that a later run can finish it or roll it back.
+apply_to_running() {
+	if is_ready; then was_ready=yes; fi
+	check_tokens
+	if has "$changes" "$read_once" || has "$(ls "$kept" 2>/dev/null)" "$read_once"; then action=restart; fi
+	if [ -e "$etc/.restart" ] && [ ! -s "$etc/.restart" ]; then action=restart; fi # from an earlier release
+	if [ "$action" = restart ]; then
+		check_majority
+		echo "$kept" >"$etc/.restart"
+	fi
+	install_files $changes
+	if [ "$action" != restart ]; then
+		reloaded=$(openclaw-edge reload) ||
+			fail "the node rejects the installed files. If the cluster has limits that were edited on a node, merge those into the directory before you raise its version."
+		[ -z "$changes" ] || say "$reloaded"
+		case $reloaded in *'need a restart'*)
+			action=restart outcome="the node was not restarted"
+			echo "$kept" >"$etc/.restart"
+			check_majority
+			;;
+		esac
+	fi
+	if [ "$action" = restart ]; then
+		restart || roll_back
+		say "restarted"
+	fi
+	rm -f "$etc/.restart"
+	if install_revision; then openclaw-edge reload >/dev/null; fi
+}
+
+apply_to_stopped() {
+	if [ "$changes" ] && [ "$action" = start ]; then systemctl stop openclaw-edge; fi # it may be starting, or run the package's sample
+	install_files $changes
+	install_revision || true
+	rm -f "$etc/.restart"
+	systemctl reset-failed openclaw-edge 2>/dev/null || true
+	case $action in
+	reload) say "the node does not run; start it with systemctl start openclaw-edge" ;;
+	restart) systemctl restart openclaw-edge ;;
+	esac
+}
+
+# A removed node only learns the remaining ones and their number, so that it hands its vote over.
+remove() {
+	if [ "$running" ]; then
+		if has "$changes" edge.yaml; then install_files $(echo "$changes" | grep -vxE 'environment|gossip.key'); fi
+		openclaw-edge reload >/dev/null || say "warning: the node rejects the installed files" >&2
+	fi
+	[ "$action" = stop ] || return 0
+	outcome="the node was not stopped"
+	if [ "$running" ] && [ "$override" != force ] && ! within 5 is_handed_over; then
+		say "waiting until $lacking is a ready voter that has this node's data"
+		within 55 is_handed_over || refuse "$lacking is not a ready voter that has this node's data. See openclaw-edge status on both machines, and deploy again."
+	fi
+	systemctl disable --now openclaw-edge
+	say "stopped"
+}
+
+action=${1-} override=${2-} running= was_ready= outcome="nothing was installed"
 cd "$(dirname "$0")"
 etc=${PWD%/.new}
-[ "$etc" != "$PWD" ] || fail "run this script with the commands that openclaw-edge init prints"
+[ "$etc" != "$PWD" ] || fail "run this script with deploy.sh, or with the commands that openclaw-edge init prints"
+exec 9<"$etc"
+flock -n 9 || fail "another deployment is running on this machine; repeat this one afterward"
 trap 'rm -rf "$etc/.new"' EXIT
-kept=$etc/.replaced/$(date -u +%Y%m%dT%H%M%SZ)-$$
+kept=$(grep -s . "$etc/.restart") || kept=$etc/.replaced/$(date -u +%Y%m%dT%H%M%SZ)-$$
 case $action in
-start | reload | restart) group=openclaw-edge marker=environment ;;
+start | reload | restart | stop) group=openclaw-edge marker=environment ;;
 alerts) group=prometheus marker=secrets/openclaw_admin_token ;;
-*) fail "the action must be start, reload, restart or alerts" ;;
+*) fail "the action must be start, reload, restart, stop or alerts" ;;
 esac
+case $override in '' | overwrite | force) ;; *) fail "only overwrite or force can follow the action" ;; esac
+[ "$action" != stop ] || [ "$remaining" ] || fail "this node belongs to the cluster; first pass --remove to openclaw-edge init"
 changes=$(list_changes)
-
-if [ "$action" = alerts ]; then
-	check_origin
-	install_files
-	systemctl reload prometheus prometheus-alertmanager
-	exit
-fi
-if [ "$action" != start ] && [ ! -e "$etc/$marker" ]; then
-	echo "$(uname -n): nothing was installed, because this node has not started yet. Copy all of its files, and run this script with start."
-	exit
-fi
-if [ -e "$etc/$marker" ] && is_running; then running=yes; fi
-if [ "$running" ]; then
-	if [ "$action" = start ] && [ "$changes" ] || has "$changes" environment || [ -e "$etc/.restart" ]; then action=restart; fi
+if [ "$action" != alerts ] && [ -e "$etc/$marker" ]; then
+	[ "$(systemctl is-active openclaw-edge)" != active ] || within 10 is_running ||
+		refuse "the node runs, but does not respond to openclaw-edge health."
+	if is_running; then running=yes; fi
 fi
 check_origin
-check_node
-[ "$action" != restart ] || touch "$etc/.restart" # for the next run, if this one is interrupted
-install_files
-case $action in
-start)
-	if [ "$changes" ] && is_running; then systemctl stop openclaw-edge; fi # it runs the package's sample
-	systemctl enable --now openclaw-edge
-	;;
-reload)
-	if [ -z "$running" ]; then
-		echo "$(uname -n): the node does not run; start it with systemctl start openclaw-edge"
-	else
-		openclaw-edge reload || fail "the node rejects the installed files. If the cluster has limits that were edited on a node, merge those into the directory before you raise its version."
-	fi
-	;;
-restart) restart || roll_back ;;
-esac
+
+if [ "$action" = alerts ]; then
+	install_files $changes
+	systemctl reload prometheus prometheus-alertmanager
+elif [ "$remaining" ]; then
+	remove
+elif [ "$action" != start ] && [ ! -e "$etc/$marker" ]; then
+	say "nothing was installed, because this node has not started yet. Run deploy.sh."
+else
+	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
+	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
+	check_keys
+	if [ "$running" ]; then apply_to_running; else apply_to_stopped; fi
+	[ "$action" != start ] || systemctl enable --now openclaw-edge
+fi
+[ ! -d "$kept" ] || say "the previous files are in $kept"

@@ -1,27 +1,32 @@
 package setup
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The node runs while the file "running" exists, and does not start with the word "broken" in its environment.
+// The node runs while the file "running" exists, and does not start with the word "broken" in its
+// environment. A new value of trusted_proxies needs a restart. Other responses are files.
 var machinePrograms = map[string]string{
 	"chgrp": "",
 	"sleep": "",
-	"systemctl": `echo "systemctl $1" >>$MACHINE/log
-		case $1 in enable | restart) rm -f $MACHINE/running; ! grep -q broken $MACHINE/etc/environment && touch $MACHINE/running;; esac`,
+	"systemctl": `case $1 in is-active | reset-failed) exit;; enable) [ ! -e $MACHINE/running ] || exit 0;; esac
+		echo "$1" >>$MACHINE/log; rm -f $MACHINE/running
+		case $1 in enable | restart) ! grep -q broken $MACHINE/etc/environment $MACHINE/etc/edge.yaml && cp $MACHINE/etc/edge.yaml $MACHINE/running;; esac`,
 	"openclaw-edge": `case $1 in
 		health) test -e $MACHINE/running;;
-		check) ! grep -q unknown "$2";;
-		members) cat $MACHINE/members;;
-		*) echo "$1" >>$MACHINE/log;;
+		check) if [ $2 = --peers ]; then cat $MACHINE/peers-$(case $3 in .*) echo new;; *) echo old;; esac); else ! grep -q unknown "$2"; fi;;
+		members | status) cat $MACHINE/$1;;
+		reload) echo reload >>$MACHINE/log
+			[ "$(grep ^trusted $MACHINE/running)" = "$(grep ^trusted $MACHINE/etc/edge.yaml)" ] || echo some changes need a restart;;
 		esac`,
 }
 
@@ -29,11 +34,14 @@ var machinePrograms = map[string]string{
 type machine struct {
 	t    *testing.T
 	root string
+
+	isRestartDue bool // so a rollback changes the files
 }
 
 func newMachine(t *testing.T) *machine {
 	tier.Tool(t, "sha256sum")
-	m := &machine{t, t.TempDir()}
+	tier.Tool(t, "flock")
+	m := &machine{t: t, root: t.TempDir()}
 	for name, script := range machinePrograms {
 		m.write("bin/"+name, "#!/bin/sh\n"+script+"\n")
 	}
@@ -57,71 +65,141 @@ func (m *machine) read(pattern string) (text string) {
 
 var commandsForA = regexp.MustCompile(`rsync -c (.*) root@a:.*\n.* (\w+)\n`)
 
-// follow runs the commands for node a, and expects an error with the text failure, if any, and those actions of the service.
-func (m *machine) follow(report Report, force, failure, actions string) {
+// follow runs the last commands for node a in a report, followed by a word. It expects an error
+// with the text failure, if any, and those actions of the service.
+func (m *machine) follow(report Report, word, failure, actions string) {
 	m.t.Helper()
-	printed := commandsForA.FindStringSubmatch(report.Text)
+	all := commandsForA.FindAllStringSubmatch(report.Text, -1)
+	printed := all[len(all)-1]
 	before := m.read("etc/[a-z]*")
 	m.write("log", "")
-	script := "mkdir -p $MACHINE/etc/.new; cp " + printed[1] + " $MACHINE/etc/.new; sh $MACHINE/etc/.new/install.sh " + printed[2] + " " + force
+	script := "mkdir -p $MACHINE/etc/.new; cp " + printed[1] + " $MACHINE/etc/.new; sh $MACHINE/etc/.new/install.sh " + printed[2] + " " + word
 	cmd := exec.CommandContext(m.t.Context(), tier.Tool(m.t, "sh"), "-ec", script)
 	cmd.Env = []string{"MACHINE=" + m.root, "PATH=" + m.root + "/bin:" + os.Getenv("PATH")}
 	out, err := cmd.CombinedOutput()
 	if (err != nil) != (failure != "") || !strings.Contains(string(out), failure) {
 		m.t.Errorf("got %v: %s\nwant %q", err, out, failure)
 	}
-	if got := strings.Join(strings.Fields(m.read("log")), " "); got != actions {
+	if got := strings.Join(slices.Compact(strings.Fields(m.read("log"))), " "); got != actions {
 		m.t.Errorf("the actions are %q, want %q", got, actions)
 	}
-	if err != nil && m.read("etc/[a-z]*") != before || m.read("etc/.new/*") != "" {
+	mayChange := err == nil || strings.Contains(string(out), "the node was not") || m.isRestartDue
+	if !mayChange && m.read("etc/[a-z]*") != before || m.read("etc/.new/*") != "" {
 		m.t.Error("the script has left changes")
 	}
 }
 
+// only makes a report whose commands copy some files, as those of 5f0db28 did.
+func only(file, action string) Report {
+	return Report{Text: "rsync -c prod/a/" + file + " prod/a/install.sh root@a:\nssh " + action + "\n"}
+}
+
 func started(t *testing.T) (*machine, Report) {
 	m, first := newMachine(t), create(t, Options{Nodes: three})
-	m.follow(first, "", "", "systemctl enable")
+	m.follow(first, "", "", "stop enable")
 	return m, first
 }
 
 func TestAFirstStartCanBeRepeatedButNotFromAnotherDirectory(t *testing.T) {
 	m, first := started(t)
 	contains(t, m.read("etc/.replaced/*/edge.yaml"), "sample")
-	m.follow(first, "", "", "systemctl enable")
-	m.follow(create(t, Options{Nodes: three}), "", "another directory", "")
+	m.follow(first, "", "", "reload")
+	m.follow(first, "overwite", "only overwrite or force", "")
+	other := create(t, Options{Nodes: three})
+	m.follow(other, "overwrite", "another directory", "")
+	must(t, os.Remove(m.root+"/etc/"+revisionFile)) // as an earlier release leaves it
+	m.follow(other, "overwrite", "another directory", "")
+}
+
+func TestAnOutdatedCopyOfTheDirectoryIsRefused(t *testing.T) {
+	m, all := started(t)
+	outdated := tree(t)
+	m.follow(run(t, Options{Renew: true}), "", "", "reload")
+	for name, text := range outdated {
+		put(t, name, text)
+	}
+	m.follow(all, "overwrite", "a newer copy", "")
+	edit(t, "a/edge.yaml", "version: 1", "version: 2")
+	m.follow(run(t, Options{}), "overwrite", "a newer copy", "")
+}
+
+func TestTheMachineChoosesBetweenReloadAndRestart(t *testing.T) {
+	m, all := started(t)
+	for _, c := range [][3]string{
+		{"a/edge.yaml", "trusted_proxies: [10.0.0.5]", "reload restart reload"},
+		{"a/edge.yaml", "# a comment", "reload"},
+		{"a/environment", "NOTE=1", "restart reload"},
+		{"b/named", "one", "reload"},
+		{"a/edge.yaml", `persist: {redis: {url: "redis://redis.example", password_file: named}}`, "restart reload"},
+		{"b/named", "", "restart reload"},
+	} {
+		put(t, c[0], tree(t)[c[0]]+c[1]+"\n")
+		run(t, Options{})
+		run(t, Options{})
+		m.follow(all, "", "", c[2])
+		m.follow(all, "", "", "reload")
+		if m.read("etc/"+revisionFile) != tree(t)["a/"+revisionFile] {
+			t.Errorf("%s: the machine lacks the revision", c[1])
+		}
+	}
+	m.follow(only("edge.pem", "restart"), "", "", "restart")
 }
 
 func TestAnEditOnTheMachineIsNotLost(t *testing.T) {
 	m, _ := started(t)
 	m.write("etc/edge.yaml", m.read("etc/edge.yaml")+"# at night\n")
-	m.follow(run(t, Options{Renew: true}), "", "", "reload")
+	run(t, Options{Renew: true})
+	m.follow(only("edge.pem", "reload"), "", "", "reload")
 	edit(t, "b/edge.yaml", "version: 1", "version: 2")
 	report := run(t, Options{})
 	m.follow(report, "", "edge.yaml was edited", "")
-	m.follow(report, "force", "", "reload")
+	m.follow(report, "overwrite", "", "reload")
 	contains(t, m.read("etc/.replaced/*/edge.yaml"), "at night")
+	m.write("etc/edge.yaml", "# again\n")
+	m.follow(report, "force", "", "reload")
+}
+
+func TestConflictingEditsAreNotDeployed(t *testing.T) {
+	m, _ := started(t)
+	edit(t, "a/edge.yaml", "capacity: 100", "capacity: 7")
+	edit(t, "b/edge.yaml", "capacity: 100", "capacity: 8")
+	report := run(t, Options{})
+	m.follow(report, "overwrite", "other edits", "")
+	m.follow(report, "force", "", "reload")
+	m.follow(run(t, Options{Renew: true}), "", "", "reload")
 }
 
 func TestAnEditThatInitHasNotSeenCanBeReplaced(t *testing.T) {
 	m, first := newMachine(t), create(t, Options{Nodes: three})
 	edit(t, "a/environment", "#OPENCLAW_GRPC", "OPENCLAW_GRPC")
-	m.follow(first, "", "", "systemctl enable")
+	m.follow(first, "", "", "stop enable")
 	edit(t, "a/environment", "8081", "8082")
-	m.follow(run(t, Options{}), "", "", "systemctl restart")
+	m.follow(run(t, Options{}), "", "", "restart reload")
 }
 
-func TestAMachineThatHasMissedAStepRefuses(t *testing.T) {
+func TestAMachineThatHasMissedAStepNeedsItsPeersConsent(t *testing.T) {
 	m, all := started(t)
 	old, next := tree(t)["a/gossip.key"], newKey()
 	put(t, "a/gossip.key", old+next)
-	run(t, Options{})
-	m.follow(run(t, Options{Renew: true}), "", "missed a change of gossip.key", "")
+	run(t, Options{Renew: true})
+	m.follow(only("edge.pem", "reload"), "", "missed a change of gossip.key", "")
 	put(t, "a/gossip.key", next+old)
-	m.follow(run(t, Options{}), "", "missed a change of edge.pem", "")
-	m.follow(all, "", "cut this node off", "")
-	put(t, "a/gossip.key", old+next)
 	run(t, Options{})
-	m.follow(all, "", "", "systemctl restart")
+	respond := func(name, results string) {
+		text := "peer a:7946 accepts these\n" // the node itself
+		for i, result := range strings.Fields(results) {
+			text += fmt.Sprintf("peer %d:7946 %s these\n", i, result)
+		}
+		m.write(name, text)
+	}
+	for _, c := range [][2]string{{"", ""}, {"rejects rejects", "accepts accepts"}, {"accepts rejects", "rejects accepts"}, {"rejects", "rejects"}} {
+		respond("peers-new", c[0])
+		respond("peers-old", c[1])
+		m.follow(all, "overwrite", "cut this node off", "")
+	}
+	respond("peers-new", "accepts accepts rejects")
+	respond("peers-old", "rejects rejects accepts")
+	m.follow(all, "", "", "reload")
 }
 
 func TestATokenCannotSkipItsFirstStep(t *testing.T) {
@@ -130,13 +208,13 @@ func TestATokenCannotSkipItsFirstStep(t *testing.T) {
 	edit(t, "a/environment", old, old+","+newToken)
 	run(t, Options{})
 	edit(t, "a/environment", old+",", "")
-	m.follow(run(t, Options{}), "", "would reject all callers", "")
+	m.follow(run(t, Options{}), "overwrite", "would reject all callers", "")
 
 	m, _ = started(t)
 	for _, host := range []string{"a", "b", "c"} {
 		edit(t, host+"/environment", token(tree(t)[clientFile], apiTokenEnv), newToken)
 	}
-	m.follow(run(t, Options{}), "", "", "systemctl restart") // a leaked token, replaced on purpose
+	m.follow(run(t, Options{}), "", "", "restart reload") // a leaked token, replaced on purpose
 }
 
 func TestAnInterruptedDeploymentIsCompletedOrDropped(t *testing.T) {
@@ -146,25 +224,114 @@ func TestAnInterruptedDeploymentIsCompletedOrDropped(t *testing.T) {
 	run(t, Options{})
 	m.write("etc/.new/environment", tree(t)["a/environment"])
 	put(t, "a/environment", good)
-	run(t, Options{})
-	report := run(t, Options{Renew: true})
-	m.follow(report, "", "environment is not the latest", "")
-	m.follow(report, "", "", "reload")
+	run(t, Options{Renew: true})
+	m.follow(only("edge.pem", "reload"), "", "environment is not the latest", "")
+	m.follow(all, "", "", "reload")
 
-	m.write("etc/.restart", "")
-	m.follow(all, "", "", "systemctl restart")
-	m.follow(all, "", "", "systemctl enable")
+	m.write("etc/.replaced/then/environment", good)
+	for _, marker := range []string{"", m.root + "/etc/.replaced/then\n"} {
+		m.write("etc/.restart", marker)
+		m.follow(all, "", "", "restart")
+		m.follow(all, "", "", "reload")
+	}
 }
+
+const (
+	twoOfThree   = `{"members": [{"state": "alive", "voter": true}, {"state": "unreachable",` + "\n" + `"voter": true}], "spare_voters": 0}`
+	threeOfThree = `{"members": [{"voter": true}, {"voter": true}, {"voter": true}, {"state": "unreachable", "voter": false}], "spare_voters": 1}`
+)
 
 func TestARolloutStopsBeforeItCostsTheMajority(t *testing.T) {
 	m, all := started(t)
 	good := tree(t)
 	put(t, "a/environment", good["a/environment"]+"OPENCLAW_LOG_LEVEL=broken\n")
 	report := run(t, Options{})
-	m.write("members", `{"members": [{"state": "alive", "voter": true}, {"state": "unreachable",`+"\n"+`"voter": true}]}`)
-	m.follow(report, "", "a voter is unreachable", "")
-	m.write("members", `{"members": [{"state": "alive", "voter": true}, {"state": "unreachable", "voter": false}]}`)
-	m.follow(report, "", "runs with the previous ones", "systemctl restart systemctl reset-failed systemctl restart")
+	for _, members := range []string{twoOfThree, strings.Replace(threeOfThree, ": 1}", ": 0}", 1)} {
+		m.write("members", members)
+		m.follow(report, "overwrite", "could cost the majority", "")
+	}
+	m.write("members", threeOfThree)
+	m.write("status", `{"findings": [{"id": "not_ready"}]}`)
+	m.follow(report, "", "could cost the majority", "")
+	m.write("status", "")
+	m.follow(report, "", "runs with the previous ones", "restart")
 	put(t, "a/edge.yaml", good["a/edge.yaml"]+"# unknown to an older release\n")
 	m.follow(all, "", "rejects the files", "")
+}
+
+func TestAPostponedRestartCanStillBeRolledBack(t *testing.T) {
+	m, all := started(t)
+	good := m.read("etc/[a-z]*")
+	put(t, "a/edge.yaml", tree(t)["a/edge.yaml"]+"trusted_proxies: [10.0.0.5] # broken\n")
+	run(t, Options{})
+	m.write("members", twoOfThree)
+	m.follow(all, "", "the node was not restarted", "reload")
+	m.write("members", threeOfThree)
+	m.isRestartDue = true
+	m.follow(all, "", "runs with the previous ones", "reload restart")
+	if m.read("etc/[a-z]*") != good {
+		t.Error("the previous files are not back")
+	}
+}
+
+func TestARemovedNodeStopsOnlyOnceTheOthersHaveItsData(t *testing.T) {
+	m, _ := started(t)
+	m.follow(only("edge.yaml", "stop"), "force", "belongs to the cluster", "")
+	run(t, Options{Remove: []string{"a"}})
+	frozen := tree(t)["a/environment"] + tree(t)["a/install.sh"]
+	put(t, "b/environment", tree(t)["b/environment"]+"SECRET=later\n")
+	report := run(t, Options{})
+	if tree(t)["a/environment"]+tree(t)["a/install.sh"] != frozen {
+		t.Error("a removed node gets later changes")
+	}
+	const b, c = `{"node": "b", "state": "alive", "lag_ms": 3, "voter": true}`, `{"node": "c", "state": "alive", "lag_ms": 0.5, "voter": true}`
+	for _, change := range [][2]string{{`"c"`, `"cc"`}, {"alive", "unreachable"}, {"0.5", "2000"}, {"true", "false"}, {"true", `true, "no_log": true`}, {"true", `true, "syncing": true`}} {
+		m.write("members", b+strings.Replace(c, change[0], change[1], 1))
+		m.follow(report, "overwrite", "not stopped, because c is", "reload")
+	}
+	m.write("members", b+c)
+	for _, status := range []string{`{"id": "data_incomplete", "reported_by": ["b"]}`, `{"node": "b", "reason": "no_response"}`} {
+		m.write("status", status)
+		m.follow(report, "", "not stopped, because b is", "reload")
+	}
+	m.write("status", `{"id": "revision_differs", "reported_by": ["b"]}`)
+	m.follow(report, "", "", "reload disable")
+	contains(t, m.read("etc/edge.yaml"), "voters: 2")
+
+	must(t, os.RemoveAll("prod/a"))
+	if text := run(t, Options{}).Text; strings.Contains(text, "root@a") {
+		t.Error("a machine that is gone is still deployed:", text)
+	}
+}
+
+func TestDeployRejectsTyposAndEditsThatInitHasNotSeen(t *testing.T) {
+	m := newMachine(t)
+	create(t, Options{Nodes: three})
+	for _, name := range []string{"ssh", "rsync"} {
+		m.write("bin/"+name, "#!/bin/sh\necho \"$@\" >>$MACHINE/log\n")
+	}
+	deploy := func(args string) string {
+		m.write("log", "")
+		cmd := exec.CommandContext(t.Context(), "prod/"+deployFile, strings.Fields(args)...)
+		cmd.Env = []string{"MACHINE=" + m.root, "PATH=" + m.root + "/bin:" + os.Getenv("PATH")}
+		out, err := cmd.CombinedOutput()
+		if err != nil && m.read("log") != "" {
+			t.Errorf("%s has failed after %s", args, m.read("log"))
+		}
+		return string(out) + m.read("log")
+	}
+	for args, want := range map[string]string{
+		"--skip d": "none of a b c", "--skip": "needs a value", "force": "unknown argument", "--help": "--no-stop",
+		"--user=ann --skip A,b --overwrite": "ann@c sudo sh /etc/openclaw-edge/.new/install.sh start overwrite\n",
+	} {
+		contains(t, deploy(args), want)
+	}
+	if out := deploy("--skip b"); strings.Contains(out, "@b") || strings.Contains(out, "prometheus") {
+		t.Error("a skipped machine, or monitoring, was deployed:", out)
+	}
+	contains(t, run(t, Options{Monitor: "m"}).Text, "alerts to m.", "This replaces")
+	run(t, Options{})
+	contains(t, deploy(""), "root@m sh /etc/prometheus/.new/install.sh alerts\n")
+	edit(t, "b/edge.yaml", "version: 1", "version: 2")
+	contains(t, deploy(""), "b/edge.yaml has changed")
 }

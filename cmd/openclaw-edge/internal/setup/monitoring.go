@@ -46,6 +46,22 @@ var (
 	anyLine          = regexp.MustCompile(`.+`)
 )
 
+// noMonitor is the value of Options.Monitor that ends the deployment of monitoring.
+const noMonitor = "none"
+
+func (g *generator) setMonitor() (err error) {
+	switch g.options.Monitor {
+	case "":
+	case noMonitor:
+		g.Monitor = ""
+	default:
+		if g.Monitor, err = parseHost(g.options.Monitor); err != nil {
+			return fmt.Errorf("--monitor: %w", err)
+		}
+	}
+	return nil
+}
+
 func (g *generator) monitoring() error {
 	tls := ""
 	if !g.Settings.NoTLS {

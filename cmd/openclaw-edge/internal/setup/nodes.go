@@ -76,7 +76,7 @@ func parseHost(text string) (string, error) {
 	if len(host) > 253 || !dnsName.MatchString(host+".") || numeric.MatchString(host) {
 		return "", fmt.Errorf("host %q: use a DNS name or an IP address, without a scheme or a port", redact(text))
 	}
-	if slices.Contains([]string{stateFile, caFile, caKeyFile, clientFile, monitoringDir}, host) {
+	if slices.Contains([]string{stateFile, caFile, caKeyFile, clientFile, monitoringDir, deployFile}, host) {
 		return "", fmt.Errorf("host %s: init needs that name for its own files; use the machine's full name or its address", host)
 	}
 	return host, nil

@@ -5,7 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"os"
-	"regexp"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -14,20 +14,25 @@ import (
 
 const newToken = "hunter2-0123456789abcdef"
 
-var (
-	copyLine    = regexp.MustCompile(`(?m)^  rsync -c (prod/[a-d]/.*) prod/./install.sh .*\n.* (\w+)$`)
-	nodeFolders = regexp.MustCompile(`prod/./`)
-)
-
-// deploys expects the same files and action for three nodes, or with want "", no commands.
-func deploys(t *testing.T, report Report, want string) {
+// deploys expects that the last run has recorded new versions of the same files for three nodes, and so
+// made a new revision. With want "", it expects neither.
+func deploys(t *testing.T, want string) {
 	t.Helper()
-	var got []string
-	for _, m := range copyLine.FindAllStringSubmatch(report.Text, -1) {
-		got = append(got, nodeFolders.ReplaceAllString(m[1], "")+" "+m[2])
-	}
-	if want == "" && got != nil || want != "" && !slices.Equal(got, []string{want, want, want}) {
-		t.Errorf("deploys %q, want %q", got, want)
+	var now state
+	must(t, json.Unmarshal([]byte(tree(t)[stateFile]), &now))
+	for _, n := range now.Nodes[:3] {
+		var got []string
+		for _, name := range nodeFiles(n, now.Config) {
+			versions := now.History[name]
+			if len(versions) > 0 && !beforeLastRun.isLatest(name, versions[len(versions)-1]) {
+				got = append(got, path.Base(name))
+			}
+		}
+		isRevised := slices.Contains(got, revisionFile)
+		got = slices.DeleteFunc(got, func(name string) bool { return name == revisionFile })
+		if strings.Join(got, " ") != want || isRevised != (want != "" || beforeLastRun[n.file(revisionFile)] == nil) {
+			t.Errorf("%s gets %q, want %q; a new revision: %t", n.Host, got, want, isRevised)
+		}
 	}
 }
 
@@ -37,6 +42,9 @@ func asReleased(t *testing.T) {
 	must(t, json.Unmarshal([]byte(tree(t)[stateFile]), &s))
 	for _, key := range []string{environmentFile, gossipKeyFile, caState} {
 		delete(s.Files, key)
+	}
+	for _, n := range s.Nodes {
+		must(t, os.Remove("prod/"+n.file(revisionFile)))
 	}
 	put(t, stateFile, state{Settings: s.Settings, Nodes: s.Nodes, Config: s.Config, Files: s.Files}.encode())
 }
@@ -51,19 +59,22 @@ func TestATokenRotatesInTwoSteps(t *testing.T) {
 		edit(t, "b/environment", old, newToken)
 		refuses(t, Options{}, variable+"=OLD,NEW")
 		edit(t, "b/environment", newToken, old+","+newToken)
-		deploys(t, warns(t), "environment restart")
+		warns(t)
+		deploys(t, "environment")
 		contains(t, tree(t)[callers], newToken)
 		contains(t, tree(t)["c/environment"], old+","+newToken, "NODE=c\n")
 
 		edit(t, "c/environment", ","+newToken, "") // the wrong one
 		refuses(t, Options{}, "reject their callers")
 		edit(t, "c/environment", old, newToken)
-		deploys(t, warns(t), "environment restart")
+		warns(t)
+		deploys(t, "environment")
 		formCluster(t, "a", "b", "c")
 		if strings.Contains(tree(t)["a/environment"]+tree(t)[callers], old) {
 			t.Error("the old token remains")
 		}
-		deploys(t, warns(t), "")
+		warns(t)
+		deploys(t, "")
 	}
 }
 
@@ -73,7 +84,8 @@ func TestALeakedTokenCanBeReplacedAtOnce(t *testing.T) {
 	for _, host := range []string{"a", "b", "c"} {
 		edit(t, host+"/environment", old, newToken)
 	}
-	deploys(t, warns(t, "reject their callers"), "environment restart")
+	warns(t, "reject their callers")
+	deploys(t, "environment")
 	formCluster(t, "a", "b", "c")
 }
 
@@ -97,7 +109,8 @@ func TestAnEnvironmentIsValidatedAndKeepsItsOwnLines(t *testing.T) {
 	edit(t, "b/environment", "OPENCLAW_GRPC", "#OPENCLAW_GRPC")
 	edit(t, "b/environment", "HTTP=0.0.0.0:8080\n", "HTTP=10.0.0.2:8080\nOPENCLAW_REDIS=10.0.0.2:6379\n")
 	put(t, "a/environment", "\ufeff"+strings.ReplaceAll(good+"REDIS_PASSWORD=one", "\n", "\r\n"))
-	deploys(t, warns(t), "environment restart")
+	warns(t)
+	deploys(t, "environment")
 	contains(t, tree(t)["b/environment"], "10.0.0.2:8080", "10.0.0.2:6379", "\nREDIS_PASSWORD=one\n")
 	if want := strings.NewReplacer("=a\n", "=c\n", "=a:", "=c:", "=eu", "=ap").Replace(good) + "REDIS_PASSWORD=one\n"; tree(t)["c/environment"] != want {
 		t.Errorf("got %q, want %q", tree(t)["c/environment"], want)
@@ -113,7 +126,8 @@ func TestTheGossipKeyRotatesInThreeSteps(t *testing.T) {
 		put(t, "b/gossip.key", "hunter2\n")
 		refuses(t, Options{}, "b/gossip.key")
 		put(t, "b/gossip.key", step[1])
-		deploys(t, warns(t), "gossip.key reload")
+		warns(t)
+		deploys(t, "gossip.key")
 	}
 	run(t, Options{Nodes: []string{"sa=d"}})
 	if tree(t)["d/gossip.key"] != next {
@@ -126,31 +140,34 @@ func TestAListIsValidatedAndNeedsAVersion(t *testing.T) {
 	put(t, "a/bots.txt", "192.0.2.0/24\n")
 	edit(t, "a/edge.yaml", "limits:\n", "networks: {bots: {file: bots.txt}}\nlimits:\n  - {name: site, key: ip, capacity: 9, refill_rate: 1, exempt: [bots]}\n")
 	edit(t, "a/edge.yaml", "version: 1", "version: 2")
-	deploys(t, warns(t), "bots.txt edge.yaml reload")
+	warns(t)
+	deploys(t, "bots.txt edge.yaml")
 	put(t, "b/bots.txt", "<html>502 Bad Gateway</html>\n")
 	refuses(t, Options{}, "b/bots.txt")
 	put(t, "b/bots.txt", "198.51.100.0/24\n")
 	refuses(t, Options{}, "set version: 3")
 	edit(t, "c/edge.yaml", "version: 2", "version: 3")
-	deploys(t, warns(t), "bots.txt edge.yaml reload")
+	warns(t)
+	deploys(t, "bots.txt edge.yaml")
 	contains(t, tree(t)["a/bots.txt"], "198.51.100.0/24")
 }
 
 func TestOtherNamedFilesAreValidated(t *testing.T) {
-	for section, action := range map[string]string{
+	for section, deployed := range map[string]string{
 		"jwt: {any_audience: true, jwks_file: named}":                            "",
 		`persist: {redis: {url: "rediss://redis.example", tls: {ca: named}}}`:    "",
-		`persist: {redis: {url: "redis://redis.example", password_file: named}}`: "named restart",
+		`persist: {redis: {url: "redis://redis.example", password_file: named}}`: "named",
 	} {
 		create(t, Options{Nodes: three})
 		put(t, "a/edge.yaml", tree(t)["a/edge.yaml"]+section+"\n")
 		put(t, "a/named", "")
 		refuses(t, Options{}, "a/named")
-		if action != "" {
+		if deployed != "" {
 			put(t, "a/named", "one\n")
 			run(t, Options{})
 			put(t, "b/named", "two\n")
-			deploys(t, run(t, Options{}), action)
+			run(t, Options{})
+			deploys(t, deployed)
 		}
 	}
 }
@@ -160,13 +177,16 @@ func TestTheCAIsReplacedInThreeSteps(t *testing.T) {
 	old := tree(t)[caFile]
 	refuses(t, Options{NewCA: true, Renew: true}, "three steps")
 	report := run(t, Options{NewCA: true})
-	deploys(t, report, "ca.pem reload")
+	deploys(t, "ca.pem")
 	contains(t, report.Text, "MONITOR", "callers the new prod/ca.pem")
-	deploys(t, run(t, Options{NewCA: true}), "")
+	run(t, Options{NewCA: true})
+	deploys(t, "")
 	refuses(t, Options{RetireCA: true}, "callers would reject")
 	formCluster(t, "a", "b", "c")
-	deploys(t, run(t, Options{Renew: true}), "edge.pem reload")
-	deploys(t, run(t, Options{RetireCA: true}), "ca.pem reload")
+	run(t, Options{Renew: true})
+	deploys(t, "edge.pem")
+	run(t, Options{RetireCA: true})
+	deploys(t, "ca.pem")
 	run(t, Options{Nodes: []string{"sa=d"}})
 	formCluster(t, "a", "b", "c", "d")
 	files := tree(t)
@@ -194,26 +214,33 @@ func TestACAThatCallersLackIssuesNothing(t *testing.T) {
 	put(t, caKeyFile, other[caKeyFile])
 	put(t, caFile, tree(t)[caFile]+other[caFile])
 	refuses(t, Options{Renew: true}, "callers would reject")
-	deploys(t, warns(t), "ca.pem reload")
-	deploys(t, run(t, Options{Renew: true}), "edge.pem reload")
+	warns(t)
+	deploys(t, "ca.pem")
+	run(t, Options{Renew: true})
+	deploys(t, "edge.pem")
 }
 
 func TestANameIsAddedToExistingCertificates(t *testing.T) {
 	create(t, Options{Nodes: three})
 	refuses(t, Options{Names: []string{"https://limits.example"}}, "--cert-name")
-	deploys(t, run(t, Options{Names: []string{"203.0.113.9"}}), "edge.pem reload")
+	run(t, Options{Names: []string{"203.0.113.9"}})
+	deploys(t, "edge.pem")
 	hasName(t, "203.0.113.9", "a", "b", "c")
 	formCluster(t, "a", "b", "c")
-	deploys(t, run(t, Options{Names: []string{"203.0.113.9"}}), "")
+	run(t, Options{Names: []string{"203.0.113.9"}})
+	deploys(t, "")
 }
 
 func TestAReleasedDirectoryDeploysNoSecretUntilItIsEdited(t *testing.T) {
 	create(t, Options{Nodes: three})
 	asReleased(t)
-	deploys(t, run(t, Options{Renew: true}), "edge.pem reload")
-	deploys(t, warns(t), "")
+	run(t, Options{Renew: true})
+	deploys(t, "edge.pem")
+	warns(t)
+	deploys(t, "")
 	put(t, "a/gossip.key", tree(t)["a/gossip.key"]+newKey())
-	deploys(t, warns(t), "gossip.key reload")
+	warns(t)
+	deploys(t, "gossip.key")
 }
 
 func TestAReleasedDirectoryKeepsCopiesThatDiffer(t *testing.T) {
@@ -222,7 +249,8 @@ func TestAReleasedDirectoryKeepsCopiesThatDiffer(t *testing.T) {
 	edit(t, "b/environment", "#OPENCLAW_GRPC", "OPENCLAW_GRPC")
 	put(t, "b/gossip.key", newKey())
 	for range 2 {
-		deploys(t, warns(t, "b/environment", "b/gossip.key"), "")
+		warns(t, "b/environment", "b/gossip.key")
+		deploys(t, "")
 	}
 	refuses(t, Options{Nodes: []string{"sa=d"}}, "gossip.key have different secrets")
 	must(t, os.Remove("prod/b/gossip.key"))
@@ -254,8 +282,9 @@ func TestALostDirectoryIsRecoveredFromTheMachines(t *testing.T) {
 	must(t, os.Rename("prod/b", "b"))
 	refuses(t, Options{}, "3 voters")
 	must(t, os.Rename("b", "prod/b"))
-	deploys(t, warns(t, "--new-ca"), "")
-	changedSince(t, before, stateFile)
+	warns(t, "--new-ca")
+	deploys(t, "")
+	changedSince(t, before)
 	refuses(t, Options{Renew: true}, "--new-ca")
 	run(t, Options{NewCA: true})
 	run(t, Options{Renew: true})

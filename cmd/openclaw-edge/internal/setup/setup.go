@@ -1,6 +1,7 @@
 // Package setup generates the files of a production cluster, for openclaw-edge init.
 //
 //	DIR/init.json     the nodes and settings of earlier runs
+//	DIR/deploy.sh     makes the machines run these files
 //	DIR/ca.key        signs the nodes' certificates
 //	DIR/ca.pem        for applications, with client.env
 //	DIR/HOST/         that machine's /etc/openclaw-edge
@@ -11,8 +12,9 @@
 // written again unless it was edited (see generate). The run writes nothing until all input has been checked, and repeating an interrupted one
 // completes it.
 //
-// The commands that it prints copy the changed files to a machine, and run install.sh there. That script has the digests of all versions that the
-// directory has had, and replaces no other file.
+// A run cannot know what the machines have. So deploy.sh copies all files to each, and install.sh
+// decides there what they need. That script has the digests of all versions that the directory has
+// had, and replaces no other file.
 package setup
 
 import (
@@ -45,6 +47,8 @@ type Options struct {
 	Nodes  []string // REGION=HOST; those that Dir lacks are added
 	Remove []string // hosts
 	Names  []string // DNS names or IP addresses to add to all certificates
+
+	Monitor string // the host for DIR/monitoring from now on; noMonitor for none, and "" for no change
 
 	// These are also the three steps that replace the CA.
 	NewCA    bool // add a CA, which issues all later certificates
@@ -79,6 +83,10 @@ type state struct {
 	Templates map[string]string `json:"templates,omitempty"`         // digests of the generated files, without their lists of nodes
 	Rings     map[string]ring   `json:"rings,omitempty"`
 	History   history           `json:"history,omitempty"`
+
+	// Directories of 5f0db28 lack these.
+	Removed []node `json:"removed,omitempty"` // the nodes that deploy.sh has yet to stop
+	Monitor string `json:"monitor,omitempty"`
 }
 
 func (s state) encode() string {
@@ -94,11 +102,10 @@ type generator struct {
 	dir     *directory
 	now     time.Time
 
-	isAdopted  bool                // the directory had files, but no history
-	expires    time.Time           // of the certificate that expires first
-	conflicts  map[string]bool     // edited copies that differ from each other, and are not deployed
-	deploy     map[string][]string // the files that each machine lacks, by the name of its directory
-	forCallers []string            // the files that applications need again
+	isAdopted  bool            // the directory had files, but no history
+	expires    time.Time       // of the certificate that expires first
+	conflicts  map[string]bool // edited copies that differ from each other, and are not deployed
+	forCallers []string        // the files that applications need again
 	warnings   []string
 }
 
@@ -123,8 +130,8 @@ func plan(o Options, now time.Time) (*generator, error) {
 	if o.Renew && changesCA || o.NewCA && o.RetireCA {
 		return nil, errors.New("--new-ca, --renew and --retire-ca are three steps; pass one, and deploy it before the next")
 	}
-	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}, deploy: map[string][]string{}}
-	steps := []func() error{g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates, g.namedFiles, g.monitoring, g.record}
+	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}}
+	steps := []func() error{g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates, g.namedFiles, g.monitoring, g.checkMonitoring, g.revise, g.scripts}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, cmp.Or(g.dir.err, err)
@@ -151,8 +158,12 @@ func (g *generator) load() (err error) {
 		g.before.Rings = map[string]ring{}
 	}
 	g.state = state{
-		Settings: g.before.Settings, Config: g.before.Config, ID: cmp.Or(g.before.ID, fmt.Sprintf("%.8x", random())), Names: g.before.Names,
+		Settings: g.before.Settings, Config: g.before.Config, ID: g.before.ID, Names: g.before.Names, History: history{}, Monitor: g.before.Monitor,
 		Files: map[string]string{}, Templates: map[string]string{}, Rings: maps.Clone(g.before.Rings),
+	}
+	maps.Copy(g.History, g.before.History)
+	if err := g.setMonitor(); err != nil {
+		return err
 	}
 	for _, text := range o.Names {
 		name, err := parseHost(text)
@@ -165,6 +176,9 @@ func (g *generator) load() (err error) {
 	}
 	if g.Nodes, err = changeNodes(g.before.Nodes, o.Nodes, o.Remove); err == nil {
 		g.warnOfLayout()
+	}
+	if len(g.Nodes) > len(g.before.Nodes) && len(o.Remove) == 0 { // a removal has its own advice
+		g.forCallers = append(g.forCallers, clientFile)
 	}
 	return err
 }

@@ -28,10 +28,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// beforeLastRun is the history that run has last started from. The tests change the working
+// directory, so they never run in parallel.
+var beforeLastRun history
+
 // run works on the directory prod.
 func run(t *testing.T, o Options) Report {
 	t.Helper()
 	o.Dir = "prod"
+	if g, err := plan(o, time.Now()); err == nil {
+		beforeLastRun = g.before.History
+	}
 	report, err := Run(o, time.Now())
 	must(t, err)
 	return report
@@ -75,7 +82,9 @@ func contains(t *testing.T, text string, want ...string) {
 func changedSince(t *testing.T, before map[string]string, want ...string) {
 	t.Helper()
 	files := tree(t)
-	maps.DeleteFunc(files, func(name, text string) bool { return before[name] == text || filepath.Base(name) == installFile })
+	maps.DeleteFunc(files, func(name, text string) bool {
+		return before[name] == text || slices.Contains([]string{installFile, deployFile, revisionFile}, filepath.Base(name))
+	})
 	if got := slices.Sorted(maps.Keys(files)); !slices.Equal(got, want) {
 		t.Errorf("changed %v, want %v", got, want)
 	}
@@ -265,7 +274,7 @@ func TestConflictingEditsAreKept(t *testing.T) {
 	edit(t, "b/edge.yaml", "capacity: 100", "capacity: 8")
 	before := tree(t)
 	contains(t, strings.Join(run(t, Options{}).Warnings, ""), "a/edge.yaml differs", "b/edge.yaml differs")
-	changedSince(t, before)
+	changedSince(t, before, stateFile)
 	refuses(t, Options{Nodes: []string{"sa=d"}}, "different edits")
 }
 

@@ -2,14 +2,13 @@ package setup
 
 import (
 	"fmt"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// summary describes the cluster, and lists the commands that deploy what this run has changed.
+// summary describes the cluster, and lists the commands that deploy its files.
 func (g *generator) summary() string {
 	text := fmt.Sprintf("The files of cluster %s are in %s. Keep that directory private, and back it up.\n", g.Settings.Cluster, g.dir.root)
 	for _, n := range g.Nodes {
@@ -23,79 +22,55 @@ func (g *generator) summary() string {
 	case g.isAdopted:
 		text += "\nThe secrets and certificates were recorded as they are. If they differ from those on the machines, copy those back first.\n"
 	case len(g.dir.pending) == 0:
-		text += "\nNo file has changed.\n"
+		text += "\nNo file has changed since the last run of init.\n"
 	case g.isNew():
 		text += fmt.Sprintf("\nDefine your limits in %s, and copy them to the other nodes' directories:\n  openclaw-edge init %s\n", g.dir.path(g.Nodes[0].file(configFile)), g.argument(""))
 	}
-	if commands := g.nodeCommands(); commands != "" {
-		text += "\nDeploy the files to the machines, which need the package and rsync:\n" + commands
+	text += fmt.Sprintf("\nDeploy the files to the machines, which need the package and rsync. Without root's login, add --user NAME:\n  %s\n", g.command(deployFile))
+	text += "\nOr run these commands, each only after the one before has succeeded:\n" + g.nodeCommands(g.Removed, "reload") +
+		g.nodeCommands(g.Nodes, "start") + g.nodeCommands(g.Removed, "stop")
+	if len(g.Removed) > 0 {
+		text += fmt.Sprintf("\nThat stops %s, so first give callers and load balancers the URLs in %s, or pass --no-stop.\n"+
+			"If a removed machine is gone, delete its subdirectory, and run init again.\n", strings.Join(hosts(g.Removed), ", "), g.dir.path(clientFile))
 	}
-	if !g.isNew() && !g.options.Renew && slices.Equal(g.Nodes, g.before.Nodes) { // such a run often precedes the first start
-		text += "\nFor each HOST that has not started yet, or has missed a change:\n" + g.startCommands(node{Host: "HOST"})
+	deploys := fmt.Sprintf("pass --monitor MONITOR to init, and %s deploys the alerts to that machine", deployFile)
+	if g.Monitor != "" {
+		deploys = fmt.Sprintf("%s deploys the alerts to %s", deployFile, g.Monitor)
 	}
-	if len(g.deploy[monitoringDir]) > 0 {
-		text += fmt.Sprintf(monitoringSteps, g.dir.path(monitoringDir+"/secrets"), g.argument(monitoringDir))
-	}
-	for _, name := range g.forCallers {
+	text += fmt.Sprintf(monitoringSteps, g.dir.path(monitoringDir+"/secrets"), deploys, g.argument(monitoringDir))
+	slices.Sort(g.forCallers)
+	for _, name := range slices.Compact(g.forCallers) {
 		text += fmt.Sprintf("\nThen give all callers the new %s.\n", g.dir.path(name))
 	}
 	return text + fmt.Sprintf("\nVerify the cluster:\n  ssh root@%s openclaw-edge status\n", g.Nodes[0].Host)
 }
 
 const monitoringSteps = `
-With the files pagerduty_key and slack_url in %s, deploy the alerts to the machine MONITOR.
-This replaces its prometheus.yml and alertmanager.yml, so merge those instead if it monitors anything else:
+With the files pagerduty_key and slack_url in %s, %s.
+This replaces its prometheus.yml and alertmanager.yml, so merge those instead if it monitors anything else. By hand:
   rsync -cr %s/* root@MONITOR:/etc/prometheus/.new/
   ssh root@MONITOR sh /etc/prometheus/.new/install.sh alerts
 `
 
-// nodeCommands copies only the changed files to a running node, so that a renewal does not depend on the others.
-func (g *generator) nodeCommands() (text string) {
-	running := slices.DeleteFunc(slices.Clone(g.before.Nodes), func(n node) bool { // a node without secrets is new, or its machine is lost
-		return g.before.History[n.file(environmentFile)] == nil && g.before.History[n.file(gossipKeyFile)] == nil
-	})
-	for _, n := range running {
-		var files []string
-		for _, name := range g.deploy[n.Host] {
-			files = append(files, g.argument(name))
+func (g *generator) nodeCommands(nodes []node, action string) (text string) {
+	const staging = "/etc/openclaw-edge/.new/"
+	for _, n := range nodes {
+		host := n.Host
+		if strings.Contains(host, ":") {
+			host = "[" + host + "]"
 		}
-		if len(files) > 0 {
-			text += installCommands(n, strings.Join(append(files, g.argument(n.file(installFile))), " "), g.action(n))
-		}
-	}
-	for _, n := range without(g.Nodes, running) {
-		text += g.startCommands(n)
-	}
-	for _, n := range without(running, g.Nodes) {
-		text += fmt.Sprintf("  ssh root@%s 'openclaw-edge reload && systemctl disable --now openclaw-edge'\n", n.Host)
+		text += fmt.Sprintf("  rsync -c %s/* %s\n", g.argument(n.Host), shellWord("root@"+host+":"+staging))
+		text += fmt.Sprintf("  ssh root@%s sh %s%s %s\n", n.Host, staging, installFile, action)
 	}
 	return text
 }
 
-// action returns what a running node needs to apply its changed files.
-func (g *generator) action(n node) string {
-	settings := filesIn(g.Config)
-	for _, name := range g.deploy[n.Host] {
-		name = path.Base(name)
-		isReadOnce := name == environmentFile || strings.HasPrefix(settings[name], ".persist.")
-		if isReadOnce || name == configFile && needsRestart(g.before.Config, g.Config) {
-			return "restart"
-		}
+// command returns the path of a script in a form that a shell runs.
+func (g *generator) command(name string) string {
+	if g.dir.path(name) == name {
+		return "./" + name
 	}
-	return "reload"
-}
-
-func (g *generator) startCommands(n node) string {
-	return installCommands(n, g.argument(n.Host)+"/*", "start")
-}
-
-func installCommands(n node, files, action string) string {
-	const staging = "/etc/openclaw-edge/.new/"
-	host := n.Host
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
-	}
-	return fmt.Sprintf("  rsync -c %s %s\n  ssh root@%s sh %s%s %s\n", files, shellWord("root@"+host+":"+staging), n.Host, staging, installFile, action)
+	return g.argument(name)
 }
 
 // argument returns the path of a file in a form that no command takes for a flag or a remote host.

@@ -12,7 +12,7 @@ func (d *diagnosis) checkCertificates() {
 	}
 	f := finding{
 		id: "certificate_expiring", severity: warning, alert: "OpenClawCertificateExpiring", nodes: []string{d.Node},
-		action: "replace the files that the tls section names, which needs no restart; if they are from init, run in its directory: openclaw-edge init . --renew",
+		action: "replace the files that the tls section names, which needs no restart; if they are from init, run in its directory: openclaw-edge init . --renew && ./deploy.sh",
 	}
 	var problems []string
 	for _, notice := range d.Expiring {

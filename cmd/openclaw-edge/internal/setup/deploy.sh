@@ -1,0 +1,105 @@
+#!/bin/sh
+# Makes the machines run the files of this directory, one machine at a time, and stops at the first
+# failure. openclaw-edge init writes this script. It is safe to repeat.
+#
+#   deploy.sh [--user NAME] [--skip HOST]... [--no-stop] [--overwrite | --force]
+#
+#   --user NAME   log in as this user instead of root, and use sudo, which must ask for no password
+#   --skip HOST   leave a machine as it is
+#   --no-stop     keep removed nodes running, for callers that still use them
+#   --overwrite   also replace files that were edited on a machine
+#   --force       override every check, also those that protect the majority and the data
+set -eu
+nodes=@NODES@
+removed=@REMOVED@
+monitor=@MONITOR@
+digests=@DIGESTS@
+
+fail() {
+	echo "deploy.sh: $1" >&2
+	exit 1
+}
+has() { printf '%s\n' $1 | grep -qxF -- "$2"; }
+remote() {
+	login=$user@$1
+	shift
+	ssh "$login" $sudo "$@" </dev/null
+}
+# apply HOST ACTION [SUBDIRECTORY TARGET RSYNC_FLAG]
+apply() {
+	echo "== $1"
+	staging=${4-/etc/openclaw-edge}/.new
+	case $1 in *:*) address="[$1]" ;; *) address=$1 ;; esac
+	rsync -cL ${5-} ${sudo:+"--rsync-path=sudo rsync"} "./${3-$1}"/* "$user@$address:$staging/" </dev/null &&
+		remote "$1" sh "$staging/install.sh" "$2" $override ||
+		fail "stopped at $1. Correct that, and run it again. To go on without that machine, add --skip $1"
+}
+without() { for host in $2; do has "$1" "$host" || echo "$host"; done; }
+checksum() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
+
+user=root sudo= skipped= override= stops=yes
+while [ $# -gt 0 ]; do
+	case $1 in
+	--user=* | --skip=*)
+		flag=$1
+		shift
+		set -- "${flag%%=*}" "${flag#*=}" "$@"
+		continue
+		;;
+	--user | --skip)
+		case ${2-} in '' | -*) fail "$1 needs a value" ;; esac
+		if [ "$1" = --user ]; then user=$2; else skipped="$skipped $(echo "$2" | tr A-Z, 'a-z ')"; fi
+		shift
+		;;
+	--no-stop) stops= ;;
+	--overwrite) override=${override:-overwrite} ;;
+	--force) override=force ;;
+	-h | --help) exec sed -n '2,/^set /s/^# \{0,1\}//p' "$0" ;;
+	*) fail "unknown argument $1; see --help" ;;
+	esac
+	shift
+done
+[ "$user" = root ] || sudo=sudo
+for host in $skipped; do
+	has "$nodes $removed $monitor" "$host" || fail "--skip: $host is none of $(echo $nodes $removed $monitor)"
+done
+cd "$(dirname "$0")"
+echo "$digests" | while read -r digest file; do
+	[ "$(checksum <"./$file" | cut -c1-32)" = "$digest" ] || fail "$file has changed since the last run of openclaw-edge init; run that first"
+done
+nodes=$(without "$skipped" "$nodes")
+removed=$(for host in $(without "$skipped" "$removed"); do cmp -s "./$host/install.sh" "./$host/.stopped" || echo "$host"; done)
+
+# Removed nodes must meet their successors. Members that are not ready come next, because no other
+# one may restart without them.
+for host in $removed; do apply "$host" reload; done
+unready=$(for host in $nodes; do
+	if remote "$host" "sh -c 'test -e /etc/openclaw-edge/environment && ! openclaw-edge health --ready'" >/dev/null 2>&1; then echo "$host"; fi
+done)
+for host in $unready $(without "$unready" "$nodes"); do apply "$host" start; done
+
+for host in $nodes; do
+	tries=0
+	until why=$(remote "$host" openclaw-edge health --ready 2>&1); do
+		tries=$((tries + 1))
+		[ $((tries % 10)) != 0 ] || echo "waiting until $host is ready: $why"
+		[ $tries -lt 60 ] || fail "$host has its files, but is not ready. Correct that or wait, and run it again"
+		sleep 1
+	done
+done
+for host in $(without "$skipped" "$monitor"); do apply "$host" alerts monitoring /etc/prometheus -r; done
+for host in ${stops:+$removed}; do
+	apply "$host" stop
+	cp "./$host/install.sh" "./$host/.stopped"
+done
+
+for host in $nodes; do
+	echo "== openclaw-edge status"
+	for _ in 1 2 3 4 5 6 7 8; do # a new revision takes a moment to reach all nodes
+		if status=$(remote "$host" openclaw-edge status 2>&1); then break; fi
+		sleep 1
+	done
+	echo "$status"
+	break
+done
+[ -z "$skipped" ] || echo "Skipped:$skipped. Run deploy.sh again when that machine is back."
