@@ -150,6 +150,17 @@ func TestRestartsGiveAFloodLittleMoreRoom(t *testing.T) {
 	}
 }
 
+func TestAClosedTableAdmitsKnownItemsForAWhile(t *testing.T) {
+	n := newNode(nil)
+	n.fill(Ratings)
+	for n.AdmitsKnown(Ratings) && n.load() < 2 {
+		n.add(Ratings, 10)
+	}
+	if load := n.load(); load < 1.29 || load > 1.31 { // the manual says 30%
+		t.Errorf("known items end at a load of %.2f", load)
+	}
+}
+
 func TestALimitStaysFullForOneSweep(t *testing.T) {
 	n := newNode(nil)
 	n.fill(flood)
