@@ -272,7 +272,8 @@ func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (wh
 		}
 		addrs, answered := bestFamily(e.addrs, replyOf)
 		if len(addrs) > 1 && 2*answered <= len(addrs) {
-			return fmt.Sprintf("only %d of the %d nodes at the join address %s have answered; start them or repair the network", answered, len(addrs), e.name), true
+			return fmt.Sprintf("only %d of the %d nodes at the join address %s have answered; start them or repair the network",
+				answered, len(addrs), e.name), true
 		}
 		for _, a := range addrs {
 			if r := replyOf(a); r != fromSelf {

@@ -181,7 +181,8 @@ func (j *joiner) tooFewMet(c voterCount) string {
 		}
 		slices.Sort(silent)
 		action = fmt.Sprintf("UDP is blocked between this node at %s and %s, although TCP works; "+
-			"open the gossip port for UDP in both directions, or correct --advertise if one of these addresses is wrong", j.addr(), strings.Join(slices.Compact(silent), ", "))
+			"open the gossip port for UDP in both directions, or correct --advertise if one of these addresses is wrong",
+			j.addr(), strings.Join(slices.Compact(silent), ", "))
 	}
 	return fmt.Sprintf("this node has no data, and only %d of the %d voters in gossip.voters have met (%s); a new cluster needs %d: %s",
 		len(c.met), c.wanted, strings.Join(c.met, ", "), c.wanted/2+1, action)

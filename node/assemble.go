@@ -156,7 +156,8 @@ func newNode(cfg config.Config, run uint32) *Node {
 	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
 	n.memory = memory.NewBudget(cfg.MaxMemory, n.measure)
 	if limit := n.memory.Max(); limit < cfg.MaxMemory && cfg.MaxMemory != math.MaxInt64 {
-		n.log.Warn("--max-memory exceeds the limit of the container, unit or machine, so that limit applies instead", "max_memory_mib", cfg.MaxMemory>>20, "limit_mib", limit>>20)
+		n.log.Warn("--max-memory exceeds the limit of the container, unit or machine, so that limit applies instead",
+			"max_memory_mib", cfg.MaxMemory>>20, "limit_mib", limit>>20)
 	}
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
@@ -187,12 +188,14 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 	n.gossip, err = gossip.New(gossip.Config{
 		Protocol: gossip.Protocol{
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
-			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
+			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease,
+			MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
 			Rejoin: n.membership.Rejoin, Data: n.life.offer,
 			Stores: func() (all, unread protocol.Stores) { return n.storage.SharedStores() }, // the storage is created later
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
-		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers, Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,
+		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers,
+		Voters: n.membership.Voters, AwaitAdvertise: cfg.AwaitAdvertise,
 		Metadata: n.metadata,
 	})
 	return err

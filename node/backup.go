@@ -135,7 +135,10 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 	}
 	if done.Stored = n.storage.Enabled(); done.Stored {
 		if err := n.Snapshot(ctx); err != nil {
-			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error()}
+			return done, &api.Refusal{
+				Status: http.StatusServiceUnavailable,
+				Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error(),
+			}
 		}
 	}
 	return done, nil

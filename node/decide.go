@@ -148,8 +148,11 @@ func resultOf(op Op, res *decision.Result) Result {
 		return Result{Allowed: true, KeyIgnored: res.Key == decision.KeyIgnored}
 	}
 	t := res.Tightest()
-	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: res.Terms(t).Capacity.Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
-		Spent: res.Spent(res.Asks()), Locked: t.LockedFor > 0, Backup: slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup })}
+	out := Result{
+		Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name,
+		Capacity: res.Terms(t).Capacity.Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
+		Spent: res.Spent(res.Asks()), Locked: t.LockedFor > 0, Backup: slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }),
+	}
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}

@@ -141,11 +141,15 @@ func advisedBuckets(l *limit.Limit, keep float64) int64 {
 var (
 	descMemoryLoad = desc("memory_data_ratio", "Size of this node's data, relative to the size at which it is full. Only exported with --max-memory.")
 	descMemoryFull = desc("memory_full", "1 if this node's data has reached what --max-memory allows within the last 15 seconds, otherwise 0.")
-	descClosed     = desc("memory_closed_buckets", "Number of buckets in each limit that --max-memory has closed within the last 15 seconds. Not exported for other limits.", "bucket")
+	descClosed     = desc("memory_closed_buckets",
+		"Number of buckets in each limit that --max-memory has closed within the last 15 seconds. Not exported for other limits.", "bucket")
 
-	descGrown          = desc("memory_growing_info", "Always 1. Names the table that has grown most. Only exported with the finding memory_filling or memory_full.", "table")
-	descAdvisedBytes   = desc("memory_advised_bytes", "A memory limit that leaves this node's data room to grow. Only exported with the finding memory_filling or memory_full.")
-	descAdvisedBuckets = desc("memory_advised_max_buckets", "A max_buckets for the limit that has grown most. Only exported while a finding advises it.", "bucket")
+	descGrown = desc("memory_growing_info",
+		"Always 1. Names the table that has grown most. Only exported with the finding memory_filling or memory_full.", "table")
+	descAdvisedBytes = desc("memory_advised_bytes",
+		"A memory limit that leaves this node's data room to grow. Only exported with the finding memory_filling or memory_full.")
+	descAdvisedBuckets = desc("memory_advised_max_buckets",
+		"A max_buckets for the limit that has grown most. Only exported while a finding advises it.", "bucket")
 )
 
 // collectMemory exports how full a node is. m is nil unless it has a finding about that.

@@ -66,7 +66,8 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 		}
 	}
 	report, err := setup.Run(setup.Options{
-		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Monitor: c.Monitor, Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
+		Settings: settings, Dir: c.Dir, Nodes: c.Node, Remove: c.Remove, Monitor: c.Monitor,
+		Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
 		CheckFlags: checkFlags,
 	}, time.Now())
 	fmt.Print(report.Text)

@@ -21,7 +21,8 @@ func withFreePorts(err error, c *config.Config) error {
 	}
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	ports := []struct{ flag, address string }{
-		{"--http", c.HTTP}, {"--grpc", c.GRPC}, {"--redis", c.Redis}, {"--metrics-port", net.JoinHostPort(host, strconv.Itoa(c.MetricsPort))}, {"--gossip", c.Gossip},
+		{"--http", c.HTTP}, {"--grpc", c.GRPC}, {"--redis", c.Redis},
+		{"--metrics-port", net.JoinHostPort(host, strconv.Itoa(c.MetricsPort))}, {"--gossip", c.Gossip},
 	}
 	ours := map[string]bool{}
 	for _, p := range ports {
@@ -42,7 +43,8 @@ func withFreePorts(err error, c *config.Config) error {
 	if !preventsStart(busy, c) {
 		return err
 	}
-	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
+	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s",
+		err, strings.Join(busy, ", "), strings.Join(free, " "))
 }
 
 // preventsStart reports whether the node needs any of the busy addresses. Without an envoy section, it can do without the default gRPC address.

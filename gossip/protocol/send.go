@@ -57,7 +57,9 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 func (n *Node) send(p *peer, d *draft) {
 	d.b = append(d.b, d.report...)
 	p.track(d.sentFrame)
-	n.out.Messages = append(n.out.Messages, Message{To: p.Entry, Seq: d.seq, Stream: d.stream, Silent: n.silent(p), Items: len(d.ids), Frame: appendChecksum(d.b)})
+	n.out.Messages = append(n.out.Messages, Message{
+		To: p.Entry, Seq: d.seq, Stream: d.stream, Silent: n.silent(p), Items: len(d.ids), Frame: appendChecksum(d.b),
+	})
 }
 
 // sendRound sends p its queued items. It always sends one frame, to carry the acknowledgements, and up to packetsPerTick if there are more items.

@@ -98,8 +98,9 @@ func (a *Agreement) Reload(f File, force bool) error {
 		a.reloadedInTrial(current, f.Mistakes)
 		return nil
 	case f.Version <= held:
-		return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
-			"or reload with --force (force=true) to replace the cluster's limits with this file's", held, f.Version, held+1)}
+		return &api.Refusal{Status: http.StatusConflict,
+			Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
+				"or reload with --force (force=true) to replace the cluster's limits with this file's", held, f.Version, held+1)}
 	}
 	if file.Edition != current.Edition {
 		if err := a.apply(file); err != nil {

@@ -40,7 +40,9 @@ type Customer struct {
 
 	Hashed bool `json:"hashed,omitempty"` // the value in Customer is the hash of a key; only in lists
 
-	ReadAs string `json:"read_as,omitempty"` // "secret" if the request had 32 or 64 hex digits for a hashed key, and no customer was known by that secret or hash
+	// ReadAs is "secret" if the request had 32 or 64 hex digits for a hashed key, and no customer
+	// was known by that secret or hash.
+	ReadAs string `json:"read_as,omitempty"`
 }
 
 // Customers is one page of the list of customers that have a plan, a block or an override.

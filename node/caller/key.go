@@ -113,7 +113,10 @@ func (r *Request) extract(spec key.Spec, trusts func(netip.Addr) bool, room []st
 	parts := key.Parts(spec)
 	for i := range parts {
 		if parts[i].Unsupported {
-			return nil, &api.Refusal{Status: http.StatusNotImplemented, Detail: "this limit uses a key source that this node's version does not support; upgrade the node"}
+			return nil, &api.Refusal{
+				Status: http.StatusNotImplemented,
+				Detail: "this limit uses a key source that this node's version does not support; upgrade the node",
+			}
 		}
 	}
 	for i := range parts {

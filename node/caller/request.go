@@ -57,7 +57,10 @@ func Described(description string) (r Request, err error) {
 // SetDescription is like Described, but reuses the memory of r. It invalidates copies of r, and the slices that r has returned.
 func (r *Request) SetDescription(description string) error {
 	if len(description) > forwarded.MaxDescribed {
-		return &api.Refusal{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: api.HeaderRequest + " is longer than 28000 bytes; reject the request that it describes"}
+		return &api.Refusal{
+			Status: http.StatusRequestHeaderFieldsTooLarge,
+			Detail: api.HeaderRequest + " is longer than 28000 bytes; reject the request that it describes",
+		}
 	}
 	*r = Request{form: r.form}
 	if r.form.parse(description) != nil {

@@ -78,7 +78,11 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 		call = ratingCall
 	}
 	if queued {
-		call.Queue = &api.Queue{Limit: r.Header.Get(api.HeaderQueue), Tenant: r.Header.Get(api.HeaderTenant), Priority: api.Priority(r.Header.Get(api.HeaderPriority))}
+		call.Queue = &api.Queue{
+			Limit:    r.Header.Get(api.HeaderQueue),
+			Tenant:   r.Header.Get(api.HeaderTenant),
+			Priority: api.Priority(r.Header.Get(api.HeaderPriority)),
+		}
 		call.Wait, _ = time.ParseDuration(r.Header.Get(api.HeaderWait)) // the client has formatted the header, so it is valid
 	}
 	//lint:ignore SA1008 see keyHeader

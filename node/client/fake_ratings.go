@@ -27,7 +27,11 @@ func fakeRatingCall(r *http.Request, endpoint, subject string) (FakeCall, bool) 
 	if body.Subjects != nil {
 		params["subjects"] = body.Subjects
 	}
-	for name, value := range map[string]string{"rater": body.Rater, keyParam: r.Header.Get("Idempotency-Key"), "client_address": r.Header.Get("X-Forwarded-For")} {
+	for name, value := range map[string]string{
+		"rater":          body.Rater,
+		keyParam:         r.Header.Get("Idempotency-Key"),
+		"client_address": r.Header.Get("X-Forwarded-For"),
+	} {
 		if value != "" {
 			params.Set(name, value)
 		}
@@ -49,6 +53,9 @@ func (f *Fake) respondToRating(w http.ResponseWriter, call FakeCall) {
 	default:
 		vote, _ := strconv.Atoi(call.Params.Get("vote"))
 		up, down := max(vote, 0), max(-vote, 0)
-		_ = json.NewEncoder(w).Encode(map[string]any{"subject": call.Key, "up": up, "down": down, "votes": up + down, "score": vote, "vote": vote, "changed": vote != 0})
+		_ = json.NewEncoder(w).Encode(map[string]any{
+			"subject": call.Key, "up": up, "down": down, "votes": up + down,
+			"score": vote, "vote": vote, "changed": vote != 0,
+		})
 	}
 }

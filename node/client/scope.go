@@ -134,7 +134,8 @@ func (s *Scope) ReportAmounts(totals map[string]int64) {
 			name = used
 		}
 		if _, ok := s.estimate[name]; !ok || n < 0 {
-			s.invalid = cmp.Or(s.invalid, fmt.Errorf("client: ignored the report %s=%d: expected an amount that was reserved, and a total of 0 or more", name, n))
+			s.invalid = cmp.Or(s.invalid,
+				fmt.Errorf("client: ignored the report %s=%d: expected an amount that was reserved, and a total of 0 or more", name, n))
 			continue
 		}
 		s.reported[name] = n
@@ -274,7 +275,8 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	if l.settling != nil {
 		switch status, err := l.sendSettlement(ctx, l.settling); {
 		case l.pending != nil && isForgotten(err):
-			l.client.cfg.Logger.Warn("the nodes no longer know whether a renewal has counted, so its usage is not charged", "limit", l.request.Limit, "usage", l.pending)
+			l.client.cfg.Logger.Warn("the nodes no longer know whether a renewal has counted, so its usage is not charged",
+				"limit", l.request.Limit, "usage", l.pending)
 			l.deduct()
 		case hasStatus(err, http.StatusGone):
 		case err != nil:

@@ -25,7 +25,8 @@ func (c *Config) LevelWarnings() []string { return slices.Clone(c.levelWarnings)
 func (r *reader) checkHostBits(a at[string], path string) {
 	network, err := netip.ParsePrefix(a.value)
 	if err == nil && network != network.Masked() {
-		r.failByRule(compat.HostBits, a.pos, "%s: %s has bits beyond its prefix, so it covers all of %s; correct the address or the length", path, a.value, network.Masked())
+		r.failByRule(compat.HostBits, a.pos, "%s: %s has bits beyond its prefix, so it covers all of %s; correct the address or the length",
+			path, a.value, network.Masked())
 	}
 }
 

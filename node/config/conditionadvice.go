@@ -15,7 +15,10 @@ type expressionMistake struct {
 }
 
 var (
-	delimited    = expressionMistake{regexp.MustCompile(`^/.+/[gimsu]*i[gimsu]*$`), "has the delimiters of another language; remove them, and start it with (?i) to ignore case"}
+	delimited = expressionMistake{
+		regexp.MustCompile(`^/.+/[gimsu]*i[gimsu]*$`),
+		"has the delimiters of another language; remove them, and start it with (?i) to ignore case",
+	}
 	pathMistakes = []expressionMistake{
 		{regexp.MustCompile(`^(\(\?i\))?\^\w`), "never matches, because a path starts with a slash"},
 		{regexp.MustCompile(`\\\?`), "sees the path without its query; use the field query"},

@@ -11,7 +11,10 @@ import (
 
 // synonyms lists what other rate limiters call the settings of a limit, in lower case and without separators.
 var synonyms = map[string][]string{
-	"capacity":    {"burst", "burstsize", "maxburst", "bucketcapacity", "bucketsize", "size", "limit", "max", "maxtokens", "maxrequests", "tokens", "requests", "quota"},
+	"capacity": {
+		"burst", "burstsize", "maxburst", "bucketcapacity", "bucketsize", "size",
+		"limit", "max", "maxtokens", "maxrequests", "tokens", "requests", "quota",
+	},
 	"refill_rate": {"rate", "ratelimit", "refill", "fillrate", "tokenrate", "average", "rps", "qps", "requestspersecond", "tokenspersecond"},
 	"window":      {"period", "interval", "duration", "per", "unit"},
 	"in_flight":   {"concurrency", "concurrent"},

@@ -90,7 +90,8 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 	case reflect.TypeFor[uint64]():
 		return s.withBounds(scalarSchema("integer", integerPattern), "range", "minimum", "maximum")
 	case reflect.TypeFor[capacity]():
-		return s.withBounds(scalarSchema("integer", integerPattern+"|"+anyCase("unlimited")), "range", "minimum", "maximum").with(jsonSchema{"examples": []any{100, "unlimited"}})
+		return s.withBounds(scalarSchema("integer", integerPattern+"|"+anyCase("unlimited")), "range", "minimum", "maximum").
+			with(jsonSchema{"examples": []any{100, "unlimited"}})
 	case reflect.TypeFor[time.Duration]():
 		return stringSchema(durationPattern)
 	case reflect.TypeFor[crdt.Rate]():
@@ -104,7 +105,8 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 	case reflect.TypeFor[percent]():
 		return scalarSchema("number", percentPattern).with(jsonSchema{"minimum": 0.01, "exclusiveMaximum": 1, "examples": []any{"80%"}})
 	case reflect.TypeFor[crdt.Interval]():
-		return anyOf(keywordSchema(calendarWindows), stringSchema(`([0-9.]+ *(`+anyCase("s|m|h|d|w|secs?|seconds?|mins?|minutes?|hrs?|hours?|days?|weeks?")+") *)+"))
+		return anyOf(keywordSchema(calendarWindows),
+			stringSchema(`([0-9.]+ *(`+anyCase("s|m|h|d|w|secs?|seconds?|mins?|minutes?|hrs?|hours?|days?|weeks?")+") *)+"))
 	}
 	switch {
 	case isMapping(t):

@@ -89,7 +89,8 @@ var (
 func valueLooksLikePattern(f namedField, name, value string) bool {
 	headerAllowsAsterisk := name == "accept-encoding" || name == "accept-language" || name == "accept-charset" || strings.HasPrefix(name, "if-")
 	literalAsterisk := f.kind == "query" && value == "*" || f.kind == "header" && headerAllowsAsterisk
-	return !literalAsterisk && strings.Contains(mediaRange.ReplaceAllString(value, ""), "*") || regexpSyntax.MatchString(value) || alternation.MatchString(value)
+	return !literalAsterisk && strings.Contains(mediaRange.ReplaceAllString(value, ""), "*") ||
+		regexpSyntax.MatchString(value) || alternation.MatchString(value)
 }
 
 // pathLooksLikeExpression reports whether a path pattern contains regular expression syntax, which patterns do not support. It returns false for

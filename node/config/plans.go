@@ -72,7 +72,8 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 		usable := r.tolerate(in, "This entry is ignored", func() {
 			n = numbers.Value.decode(r, path)
 			if d = r.planned(&n, limits[i], path).ForPlan(name); len(d.Name) > crdt.MaxName {
-				r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d", path, len(d.Name)-1, crdt.MaxName-1)
+				r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d",
+					path, len(d.Name)-1, crdt.MaxName-1)
 			}
 		})
 		if limits[i].MaxRate != (crdt.Rate{}) {

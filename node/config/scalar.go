@@ -147,7 +147,8 @@ func alternatives(values []string) string {
 // parseInteger reads an integer within the range of its setting.
 func parseInteger(text string, tag reflect.StructTag) (uint64, error) {
 	if thousands.MatchString(text) {
-		return 0, fmt.Errorf("%q is ambiguous, because the dot may be a thousands separator; use digits only, such as `%s`", text, strings.Replace(text, ".", "", 1))
+		return 0, fmt.Errorf("%q is ambiguous, because the dot may be a thousands separator; use digits only, such as `%s`",
+			text, strings.Replace(text, ".", "", 1))
 	}
 	from, to, _ := boundsOf(tag, "range")
 	low, _ := parseWhole(from)
@@ -183,7 +184,8 @@ func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 		d, err = crdt.ParseDuration(text)
 	}
 	if err != nil || d < low || d > high {
-		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m, h or d, such as `%s`", text, from, to, cmp.Or(tag.Get("default"), "1h"))
+		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m, h or d, such as `%s`",
+			text, from, to, cmp.Or(tag.Get("default"), "1h"))
 	}
 	return d, nil
 }
@@ -195,7 +197,8 @@ var months = regexp.MustCompile(`^\s*([\d.]+) *M\s*$`)
 func (r *reader) adviseOnDuration(s scalar, path string) {
 	advise := func(isValid bool, pos position, text, month string) {
 		if found := months.FindStringSubmatch(text); isValid && found != nil {
-			r.warn(pos, "%s: the M in %s means minutes, not months; write `%sm` for minutes, or `%s` for a month", path, strings.TrimSpace(text), found[1], month)
+			r.warn(pos, "%s: the M in %s means minutes, not months; write `%sm` for minutes, or `%s` for a month",
+				path, strings.TrimSpace(text), found[1], month)
 		}
 	}
 	switch a := s.(type) {

@@ -85,7 +85,8 @@ func (r *reader) webhookKeys(section *webhookSchema) (keys []Secret) {
 		encoded, prefixed := strings.CutPrefix(strings.TrimSpace(secret), "whsec_")
 		key, err := base64.StdEncoding.DecodeString(encoded)
 		if !prefixed || err != nil || len(key) < minWebhookKey || len(key) > maxWebhookKey {
-			r.fail(name.pos, "webhook.secret_env: environment variable %s must hold one or two secrets of %d to %d bytes; %s", name.value, minWebhookKey, maxWebhookKey, howTo)
+			r.fail(name.pos, "webhook.secret_env: environment variable %s must hold one or two secrets of %d to %d bytes; %s",
+				name.value, minWebhookKey, maxWebhookKey, howTo)
 			return nil
 		}
 		keys = append(keys, Secret(key))

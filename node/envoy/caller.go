@@ -16,7 +16,10 @@ func (e *Service) callerOf(ctx context.Context) *audit.Caller {
 	if c := audit.FromContext(ctx); c != nil {
 		return c
 	}
-	return &audit.Caller{Log: e.Audit, Via: "envoy", Credential: e.Gate.Credential(metadataOf(ctx, "authorization")), Peer: peerOf(ctx), Actor: metadataOf(ctx, api.HeaderActor)}
+	return &audit.Caller{
+		Log: e.Audit, Via: "envoy", Credential: e.Gate.Credential(metadataOf(ctx, "authorization")),
+		Peer: peerOf(ctx), Actor: metadataOf(ctx, api.HeaderActor),
+	}
 }
 
 func peerOf(ctx context.Context) string {

@@ -50,7 +50,11 @@ func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 			return 0, err
 		}
 		if !s.transferring.CompareAndSwap(false, true) {
-			return 0, &api.Refusal{Status: http.StatusConflict, Detail: "an import, backup or restore is running on this node; try again when it has finished", Again: true}
+			return 0, &api.Refusal{
+				Status: http.StatusConflict,
+				Detail: "an import, backup or restore is running on this node; try again when it has finished",
+				Again:  true,
+			}
 		}
 		defer s.transferring.Store(false)
 		return serve(newTransfer(w, r))

@@ -140,7 +140,9 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 			idempotent: req,
 			check: func(args decision.Args) error {
 				trial := *req
-				return s.decisions.Parse(&trial, slices.DeleteFunc(slices.Clone(args), func(a decision.Arg) bool { return s.decisions.IsIdempotencyArg(req, a.Name) }))
+				return s.decisions.Parse(&trial, slices.DeleteFunc(slices.Clone(args), func(a decision.Arg) bool {
+					return s.decisions.IsIdempotencyArg(req, a.Name)
+				}))
 			},
 		})
 		return cmp.Or(err, s.decisions.ParseKeyed(req, args))

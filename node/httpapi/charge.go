@@ -34,7 +34,8 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	for i := range asks {
 		a, t := &asks[i], c.res.Terms(&asks[i])
 		parts[i] = api.Credited{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Tokens: a.Cost, Remaining: a.Level.Whole(),
-			Capacity: t.Base().Tokens(), ToppedUp: t.ToppedUp.Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(t), Spent: c.res.Spent(asks[i : i+1])}
+			Capacity: t.Base().Tokens(), ToppedUp: t.ToppedUp.Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(),
+			Quota: quotaOf(t), Spent: c.res.Spent(asks[i : i+1])}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]

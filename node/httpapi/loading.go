@@ -28,7 +28,10 @@ const (
 const checkPattern = "/v1/check/{limit}"
 
 // aboutTheNode lists the routes that show or operate the node itself, apart from those that are open to everyone.
-var aboutTheNode = []string{"/v1/cluster", "/v1/status", "/v1/stats", "/v1/limits", "/v1/top", "/v1/denials", "/-/forget/{node}", "/-/reload", "/-/refill", "/-/failover"}
+var aboutTheNode = []string{
+	"/v1/cluster", "/v1/status", "/v1/stats", "/v1/limits", "/v1/top", "/v1/denials",
+	"/-/forget/{node}", "/-/reload", "/-/refill", "/-/failover",
+}
 
 // dataUseOf classifies a row of the route table.
 func dataUseOf(methods, pattern string, who access.Who) dataUse {

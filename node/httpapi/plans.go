@@ -22,7 +22,9 @@ func plansOf(set *limit.InForce) (all []api.Plan) {
 		p := api.Plan{Name: name}
 		for _, l := range set.All {
 			if n := l.InPlan(name); n != l {
-				p.Limits = append(p.Limits, api.PlanNumber{Limit: l.Name, Capacity: n.Capacity.Tokens(), RefillRate: n.RefillRate().PerSecond(), Unlimited: n.Unlimited})
+				p.Limits = append(p.Limits, api.PlanNumber{
+					Limit: l.Name, Capacity: n.Capacity.Tokens(), RefillRate: n.RefillRate().PerSecond(), Unlimited: n.Unlimited,
+				})
 			}
 		}
 		all = append(all, p)
@@ -77,7 +79,10 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 		}
 		return nil
 	}
-	c := account.Change{Plan: optional("plan"), Blocked: optional("blocked"), Expiry: account.Expiry{For: optional("blocked_for"), Until: optional("blocked_until")}}
+	c := account.Change{
+		Plan: optional("plan"), Blocked: optional("blocked"),
+		Expiry: account.Expiry{For: optional("blocked_for"), Until: optional("blocked_until")},
+	}
 	if text, given := p.Get("overrides"); given && err == nil {
 		c.Overrides, err = readOverrides(text)
 	}
@@ -249,7 +254,10 @@ func (s *API) entryBody(key, value, stored string) api.Customer {
 
 func (s *API) customerBody(a *ledger.Account) api.Customer {
 	name := a.Plan.Value
-	body := api.Customer{Customer: account.ShownName(s.accounts, a.Name), Plan: name, Blocked: a.Block.Value, Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a)}
+	body := api.Customer{
+		Customer: account.ShownName(s.accounts, a.Name), Plan: name, Blocked: a.Block.Value,
+		Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a),
+	}
 	if changed := a.Changed(); changed > 0 {
 		at := changed.Time().UTC()
 		body.Changed = &at
@@ -269,7 +277,10 @@ func overrideBody(o ledger.Override) api.PlanNumber {
 	if o.Special == ledger.Unlimited {
 		o.Capacity = crdt.MaxCapacity
 	}
-	body := api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond(), Unlimited: o.Special == ledger.Unlimited, ZeroCapacity: o.Special == ledger.Zero}
+	body := api.PlanNumber{
+		Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond(),
+		Unlimited: o.Special == ledger.Unlimited, ZeroCapacity: o.Special == ledger.Zero,
+	}
 	if o.Until != 0 {
 		body.Until = new(o.Until.Time().UTC())
 	}

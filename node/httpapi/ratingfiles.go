@@ -31,7 +31,12 @@ func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string)
 		return 0, err
 	}
 	var options private.ImportOptions
-	for name, option := range map[string]*bool{"dry_run": &options.DryRun, "add": &options.Add, "accept_raters": &options.AcceptRaters, "last_wins": &options.LastWins} {
+	for name, option := range map[string]*bool{
+		"dry_run":       &options.DryRun,
+		"add":           &options.Add,
+		"accept_raters": &options.AcceptRaters,
+		"last_wins":     &options.LastWins,
+	} {
 		if *option, _, err = readBool(r, name); err != nil {
 			return 0, err
 		}
@@ -71,13 +76,17 @@ func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int
 		return 0, rejectImport(err)
 	}
 	body := ratingsImported{
-		Rows: file.Rows, Subjects: len(file.Subjects), Changed: done.Changed, Superseded: done.Superseded, Unchanged: file.Rows - done.Changed - done.Superseded,
+		Rows: file.Rows, Subjects: len(file.Subjects),
+		Changed: done.Changed, Superseded: done.Superseded, Unchanged: file.Rows - done.Changed - done.Superseded,
 		DryRun: options.DryRun, IgnoredColumns: file.Ignored, Warnings: append(file.Warnings, done.Warnings...),
 	}
 	if options.DryRun {
 		return reply(t.w, body)
 	}
-	s.record(t.r, audit.Event{Action: audit.ImportRatings, Amount: new(int64(done.Changed)), Details: []any{"rows", file.Rows, "totals", file.HasTotals, "add", options.Add}})
+	s.record(t.r, audit.Event{
+		Action: audit.ImportRatings, Amount: new(int64(done.Changed)),
+		Details: []any{"rows", file.Rows, "totals", file.HasTotals, "add", options.Add},
+	})
 	err = s.Snapshot(t.r.Context())
 	body.Stored = err == nil
 	if err != nil {

@@ -68,7 +68,10 @@ func (s *API) rankingPage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if !slices.Contains([]string{"", "best", "worst", "disliked"}, order) {
 		return 0, api.Refuse("invalid order %.64q; use disliked, best or worst", api.Redact(order))
 	}
-	return s.writeRanking(w, rating.RankingQuery{Top: top, Prefix: query.Get("prefix"), Worst: order == "worst", Disliked: order == "disliked", After: query.Get("after")})
+	return s.writeRanking(w, rating.RankingQuery{
+		Top: top, Prefix: query.Get("prefix"),
+		Worst: order == "worst", Disliked: order == "disliked", After: query.Get("after"),
+	})
 }
 
 func (s *API) writeRanking(w http.ResponseWriter, q rating.RankingQuery) (int, error) {

@@ -69,7 +69,8 @@ func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *acc
 	s.decisions.Refresh(res)
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
-		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
+		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(),
+		Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
 		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(assumed), DebtPaid: out.DebtPaid,
 	})
 }

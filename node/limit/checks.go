@@ -26,7 +26,10 @@ func (l *Limit) Unsupported() error {
 		advice = "The likely cause is a mistake in its " + setting + " setting: run openclaw-edge check --strict on the config file. " +
 			"If that finds none, upgrade the node or, if all nodes are upgraded, increase version in the config"
 	}
-	return &api.Refusal{Status: http.StatusNotImplemented, Detail: fmt.Sprintf("%s uses %s, which this node's version does not support; no tokens were taken. %s", l.Name, unknown, advice)}
+	return &api.Refusal{
+		Status: http.StatusNotImplemented,
+		Detail: fmt.Sprintf("%s uses %s, which this node's version does not support; no tokens were taken. %s", l.Name, unknown, advice),
+	}
 }
 
 // Exempts is like ExemptsCustomer, but takes a bucket key.

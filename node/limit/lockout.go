@@ -57,7 +57,8 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 	}
 	d := crdt.Definition{
 		Name:     counter.LocksName(l.Name),
-		Capacity: crdt.Milli(l.LockoutAfter(crdt.MaxLockoutSteps).Milliseconds()), Rate: crdt.LockRate, Policy: l.Policy, MaxBuckets: l.MaxBuckets, Key: l.Key, Strict: l.Strict,
+		Capacity: crdt.Milli(l.LockoutAfter(crdt.MaxLockoutSteps).Milliseconds()), Rate: crdt.LockRate,
+		Policy: l.Policy, MaxBuckets: l.MaxBuckets, Key: l.Key, Strict: l.Strict,
 	}
 	keepsSteps := len(l.LockoutMore) > 0
 	if keepsSteps {

@@ -155,7 +155,8 @@ func (l *Limit) In(size Size) (*Limit, error) {
 	case size.Capacity < crdt.Token || size.Capacity > most.Capacity:
 		return nil, api.Refuse("%s: capacity %d is out of range; the limit's config allows 1 to %d", l.Name, size.Capacity/crdt.Token, most.Capacity/crdt.Token)
 	case size.Rate == crdt.Rate{} || size.Rate.Above(most.Rate):
-		return nil, api.Refuse("%s: refill rate %v per second is out of range; the limit's config allows more than 0 and at most %v", l.Name, size.Rate.PerSecond(), most.Rate.PerSecond())
+		return nil, api.Refuse("%s: refill rate %v per second is out of range; the limit's config allows more than 0 and at most %v",
+			l.Name, size.Rate.PerSecond(), most.Rate.PerSecond())
 	}
 	return l.sized(size), nil
 }

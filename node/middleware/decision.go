@@ -117,7 +117,8 @@ func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) D
 		return Decision{Allowed: true}
 	}
 	if forwarded.LacksHeader(r, g.TrustedProxies, g.ClientAddressHeader) {
-		g.warnOnce("a forwarded request does not have exactly one address in "+g.ClientAddressHeader+", so X-Forwarded-For is used", "check ClientAddressHeader")
+		g.warnOnce("a forwarded request does not have exactly one address in "+g.ClientAddressHeader+", so X-Forwarded-For is used",
+			"check ClientAddressHeader")
 	}
 	preflight := g.SkipPreflight && forwarded.IsPreflight(r)
 	key, keys := g.keysOf(r)

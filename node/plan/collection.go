@@ -228,7 +228,8 @@ func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 		if r.won.Overrules(r.lost) && !c.hasEnded(r.lost.Terms) {
 			shown := *in
 			c.dropSecret(&shown)
-			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", shown.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
+			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one",
+				"customer", shown.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
 	}
 	changed := a.Merge(in)

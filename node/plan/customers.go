@@ -165,7 +165,8 @@ func New(cfg Config) *Customers {
 		Config: cfg, newErasure: make(chan struct{}, 1), rows: map[ledger.Who]uint32{}, byTag: map[uint64]*erasure{},
 		granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
 		revoked: map[grantedTo]crdt.Milli{},
-		former:  map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
+		former:  map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""},
+		most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}
 }
 

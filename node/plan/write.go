@@ -91,8 +91,9 @@ func (c *Customers) checkRoom(updates []ledger.Update) error {
 		}
 	}
 	if len(added) > max(0, room) {
-		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("at most %d customers can have a plan, a block or an override, and there is room for %d more; "+
-			"make the most common plan the default under limits, and assign plans only to the other customers", c.most, max(0, room))}
+		return &api.Refusal{Status: http.StatusInsufficientStorage,
+			Detail: fmt.Sprintf("at most %d customers can have a plan, a block or an override, and there is room for %d more; "+
+				"make the most common plan the default under limits, and assign plans only to the other customers", c.most, max(0, room))}
 	}
 	return nil
 }

@@ -76,7 +76,8 @@ func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (p
 		}
 	}
 	if v := p.reversals; v.count > 0 {
-		found := fmt.Sprintf("line %d: this rater has the opposite vote on %.64q on line %d (changed votes in the file: %d)", v.line, v.subject, v.previous, v.count)
+		found := fmt.Sprintf("line %d: this rater has the opposite vote on %.64q on line %d (changed votes in the file: %d)",
+			v.line, v.subject, v.previous, v.count)
 		if !options.LastWins {
 			return private.Imported{}, api.Refuse("%s; keep one row of each, or sort the oldest first and use --last-wins (over HTTP, ?last_wins=true)", found)
 		}
@@ -132,7 +133,8 @@ func (p *importPlan) find(rows *ratingcsv.Subject) (sub *subject, imported crdt.
 			p.bytes += subjectBytes(len(rows.Name))
 		}
 		if p.r.rated()+p.subjects > p.r.bounds.subjects {
-			return nil, imported, rejectLine(http.StatusInsufficientStorage, rows.Line, "no room for %.64q; a cluster holds %d subjects", rows.Name, p.r.bounds.subjects)
+			return nil, imported, rejectLine(http.StatusInsufficientStorage, rows.Line,
+				"no room for %.64q; a cluster holds %d subjects", rows.Name, p.r.bounds.subjects)
 		}
 	}
 	if i := slices.IndexFunc(sub.Slots(), func(s crdt.Slot) bool { return s.SlotID == importSlot }); i >= 0 {
@@ -151,7 +153,8 @@ func (p *importPlan) planTotals(row *ratingcsv.Subject) error {
 	case row.Up == imported.P && row.Down == imported.N:
 		return nil
 	case row.Up < imported.P || row.Down < imported.N:
-		return rejectLine(http.StatusConflict, row.Line, "%.64q was imported earlier with %d up and %d down, and imported totals cannot be lowered", row.Name, imported.P, imported.N)
+		return rejectLine(http.StatusConflict, row.Line,
+			"%.64q was imported earlier with %d up and %d down, and imported totals cannot be lowered", row.Name, imported.P, imported.N)
 	case !p.add && sub.Up+sub.Down > imported.P+imported.N:
 		return rejectLine(http.StatusConflict, row.Line, "%.64q has other votes (%d up, %d down), which would count twice if the file includes them, as an export of this cluster does; "+
 			"if it does not, use --add (over HTTP, ?add=true)", row.Name, sub.Up-imported.P, sub.Down-imported.N)
@@ -180,7 +183,8 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 		p.r.pages.RUnlock()
 		switch {
 		case !exists && isFull:
-			return rejectLine(http.StatusInsufficientStorage, int(v.line), "no room for this vote; a cluster holds %d votes, and %d on one subject", p.r.bounds.votes, p.r.bounds.raters)
+			return rejectLine(http.StatusInsufficientStorage, int(v.line),
+				"no room for this vote; a cluster holds %d votes, and %d on one subject", p.r.bounds.votes, p.r.bounds.raters)
 		case !exists:
 			p.votes++
 		case old.Stamp() > lastImportStamp:
@@ -199,7 +203,8 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 		return nil
 	}
 	if imported.P+imported.N > 0 && p.Warnings == nil {
-		p.Warnings = []string{fmt.Sprintf("line %d: %.64q also has imported totals, and others may too; the votes count in addition to them", rows.Line, rows.Name)}
+		p.Warnings = []string{fmt.Sprintf("line %d: %.64q also has imported totals, and others may too; the votes count in addition to them",
+			rows.Line, rows.Name)}
 	}
 	p.changes = append(p.changes, importChange{rows, kept})
 	return nil

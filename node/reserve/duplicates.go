@@ -30,7 +30,12 @@ func (rec *reservation) Target(now int64) int64 {
 func compareHolders(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
-	return cmp.Or(cmp.Compare(wire.Bit(b.Void), wire.Bit(a.Void)), cmp.Compare(usedA, usedB), cmp.Compare(a.ID.Deadline(), b.ID.Deadline()), bytes.Compare(a.ID[:], b.ID[:]))
+	return cmp.Or(
+		cmp.Compare(wire.Bit(b.Void), wire.Bit(a.Void)),
+		cmp.Compare(usedA, usedB),
+		cmp.Compare(a.ID.Deadline(), b.ID.Deadline()),
+		bytes.Compare(a.ID[:], b.ID[:]),
+	)
 }
 
 // expireDuplicates chooses which attempt of a changed reservation keeps the estimate. It marks the other attempts as duplicates, which count as

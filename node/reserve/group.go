@@ -204,7 +204,9 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			if !rec.linked {
 				rec.family = family(base[:])
 			}
-			r.begin(rec, now, sources[i].drawnBy(a), crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a)})
+			r.begin(rec, now, sources[i].drawnBy(a), crdt.Estimate{
+				Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a),
+			})
 			r.openLinks(rec, a, split, now)
 			if rec.limit == nil || !a.Limit.Sized() { // do not retain a copy of the limit that was sized for one customer
 				rec.limit = a.Limit.Default() // the config may have changed since the take

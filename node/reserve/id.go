@@ -88,11 +88,15 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	text, group, _ := strings.Cut(client, ".")
 	id, ok := decodeID(text)
 	if !ok {
-		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", api.Redact(text), base64.RawURLEncoding.EncodedLen(len(id)))
+		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve",
+			api.Redact(text), base64.RawURLEncoding.EncodedLen(len(id)))
 	}
 	switch {
 	case (group != "" || r.running(id) == nil) && !r.isIssued(id, group) || early(&id, now):
-		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
+		return id, &api.Refusal{
+			Status: http.StatusNotFound,
+			Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve",
+		}
 	case id.Absent(now) && !r.keepsOverdue(id):
 		return id, &api.Refusal{Status: http.StatusGone, Code: api.CodeReservationExpired,
 			Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; "+

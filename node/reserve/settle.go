@@ -231,7 +231,10 @@ func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, er
 	}
 	parts = r.groupParts(parts, base, group)
 	if len(parts) == 0 {
-		return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire"}
+		return nil, &api.Refusal{
+			Status: http.StatusNotFound,
+			Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire",
+		}
 	}
 	return parts, nil
 }

@@ -59,7 +59,10 @@ func New(cfg Config) (*Store, error) {
 		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Misconfigured, Err: errors.New(problem)}
 	}
 	if cfg.Token == "" || strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r >= 127 }) {
-		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Denied, Err: errors.New("the API token is empty or contains whitespace or non-ASCII characters: " + checkToken)}
+		return nil, &persist.Error{
+			Store: "kv", Op: "open", Kind: persist.Denied,
+			Err: errors.New("the API token is empty or contains whitespace or non-ASCII characters: " + checkToken),
+		}
 	}
 	client := http.Client{Transport: newTransport()}
 	if cfg.HTTPClient != nil {

@@ -55,7 +55,10 @@ func (r *Store) Put(ctx context.Context, values []persist.Value) error {
 	byKey, failed := make(map[string]persist.Value, len(values)), map[string]*persist.Error{}
 	for _, v := range values {
 		if len(v.Data) > persist.MaxValue {
-			failed[v.Key] = &persist.Error{Store: "redis", Op: "put", Kind: persist.Rejected, Err: fmt.Errorf("%s is %d bytes (maximum %d)", v.Key, len(v.Data), persist.MaxValue)}
+			failed[v.Key] = &persist.Error{
+				Store: "redis", Op: "put", Kind: persist.Rejected,
+				Err: fmt.Errorf("%s is %d bytes (maximum %d)", v.Key, len(v.Data), persist.MaxValue),
+			}
 			continue
 		}
 		keys, byKey[v.Key] = append(keys, persist.Entry{Key: v.Key, Size: len(v.Data)}), v

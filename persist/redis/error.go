@@ -77,7 +77,8 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 		return persist.Misconfigured, tlsAdvice(err)
 	case o.MasterName != "" && errors.Is(err, goredis.Nil):
 		return persist.Misconfigured, "Sentinel does not know this master; correct master_name in the Redis URL"
-	case o.MasterName != "" && (goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "invalid password")):
+	case o.MasterName != "" &&
+		(goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "invalid password")):
 		return persist.Denied, "check the user and password in the Redis URL: redis://[USER]:PASSWORD@host applies to the sentinels and the master; " +
 			"if they differ, put the sentinels' before the @, and append the master's as &username=USER&password=PASSWORD"
 	case errors.Is(err, errNoMaster) && goredis.HasErrorPrefix(err, "NOPERM"):

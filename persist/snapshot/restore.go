@@ -49,7 +49,8 @@ func (m *Manager) restore(ctx context.Context, read func(role) error) (persist.R
 	err := errors.Join(failed[:]...)
 	found := m.Stats().Restored
 	if found.Segments > 0 {
-		m.log.Info("persist: state restored", "newest", found.Newest, "bytes", found.Bytes, "unusable", found.SetAside, "took", time.Since(m.started).Round(time.Millisecond))
+		m.log.Info("persist: state restored", "newest", found.Newest, "bytes", found.Bytes,
+			"unusable", found.SetAside, "took", time.Since(m.started).Round(time.Millisecond))
 	} else if err == nil {
 		m.log.Debug("persist: no stored state to restore")
 	}
@@ -289,7 +290,8 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 	case err != nil:
 		return 0, nil, "damaged", err
 	case s.Cluster != m.cfg.Cluster:
-		return 0, nil, "cluster", fmt.Errorf("persist: segment belongs to cluster %q, not %q; give each cluster its own namespace or database", s.Cluster, m.cfg.Cluster)
+		return 0, nil, "cluster", fmt.Errorf("persist: segment belongs to cluster %q, not %q; give each cluster its own namespace or database",
+			s.Cluster, m.cfg.Cluster)
 	case s.Key(k.Prefix) != k:
 		return 0, nil, "key", fmt.Errorf("persist: the value at key %q was written for key %q", v.Key, s.Key(k.Prefix))
 	}

@@ -92,7 +92,10 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	b.InitialInterval = min(every, longest)
 	b.Multiplier = 2
 	b.MaxInterval = longest
-	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, joiners: map[chainID]ChainJoiner{}, backoff: b}
+	return &target{
+		store: store, stats: persist.StoreStats{Name: store.Name()},
+		foreign: map[string]*foreignKey{}, joiners: map[chainID]ChainJoiner{}, backoff: b,
+	}
 }
 
 // ready reports whether the store may be written to now. If the parameter asked is true, a caller is waiting for a snapshot, and the backoff is ignored.

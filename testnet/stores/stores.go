@@ -82,7 +82,9 @@ func testRoundTrip(t *testing.T, s persist.Store) {
 		t.Errorf("%d of one, %v", seen, err)
 	}
 	stop := errors.New("stop")
-	if err := s.Get(t.Context(), []persist.Entry{{Key: "trip:a"}, {Key: "trip:b"}}, func(persist.Value) error { return stop }); !errors.Is(err, stop) || err.Error() != stop.Error() {
+	if err := s.Get(t.Context(), []persist.Entry{{Key: "trip:a"}, {Key: "trip:b"}}, func(persist.Value) error {
+		return stop
+	}); !errors.Is(err, stop) || err.Error() != stop.Error() {
 		t.Errorf("each's error became %v", err)
 	}
 }

@@ -227,7 +227,8 @@ func (c *restoreCmd) Run(s *session) error {
 	if !got.Stored {
 		where = "in memory only, because this node has no storage"
 	}
-	s.say("restored the backup of cluster %s from %s, with %s; %s", name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
+	s.say("restored the backup of cluster %s from %s, with %s; %s",
+		name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
 	if len(got.UnknownLimits) > 0 {
 		s.warn("the backup contains limits that are not in the config: %s; add them and restore again with --merge", strings.Join(got.UnknownLimits, ", "))
 	}

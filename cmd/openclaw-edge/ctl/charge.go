@@ -30,7 +30,8 @@ func (c *chargeCmd) Run(s *session) error {
 	if t.Debt > 0 {
 		debt = ", in debt by " + number(t.Debt)
 	}
-	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), debt)
+	s.say("charged: %s has %d of %s tokens left, %s%s",
+		bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), debt)
 	s.warnUnapplied(t.Applied, t.Again)
 	return nil
 }
@@ -59,6 +60,7 @@ func (c *creditCmd) Run(s *session) error {
 	if t.Tokens < c.Tokens {
 		given = fmt.Sprintf(" %d of %d", t.Tokens, c.Tokens)
 	}
-	s.say("credited%s: %s has %d of %s tokens left, %s", given, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota))
+	s.say("credited%s: %s has %d of %s tokens left, %s",
+		given, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota))
 	return nil
 }

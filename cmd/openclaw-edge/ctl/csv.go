@@ -39,8 +39,10 @@ func (c *usageCSV) row(keys []string, u *api.Used) []byte {
 	if u.Window == "lifetime" {
 		u.ResetsAt = nil
 	}
-	return c.line(append(texts, u.Limit, u.Plan), u.Then, number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp),
-		u.Window, c.starts.cell(u.StartsAt), c.resets.cell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
+	return c.line(append(texts, u.Limit, u.Plan), u.Then,
+		number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp),
+		u.Window, c.starts.cell(u.StartsAt), c.resets.cell(u.ResetsAt),
+		strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
 }
 
 // line encodes a row. It escapes texts and then, which users have chosen.

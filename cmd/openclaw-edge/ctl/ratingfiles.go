@@ -30,7 +30,8 @@ func (c *ratingsCmd) importFile(s *session) error {
 	if c.DryRun {
 		verb = "dry run: would import"
 	}
-	s.say("%s %s for %s: %d new or changed, %d unchanged", verb, Plural(got.Rows-got.Superseded, "row"), Plural(got.Subjects, "subject"), got.Changed, got.Unchanged)
+	s.say("%s %s for %s: %d new or changed, %d unchanged",
+		verb, Plural(got.Rows-got.Superseded, "row"), Plural(got.Subjects, "subject"), got.Changed, got.Unchanged)
 	if got.Superseded > 0 {
 		s.say("skipped %s, because a vote or withdrawal in this cluster wins", Plural(got.Superseded, "row"))
 	}

@@ -61,7 +61,8 @@ func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 		end = now.Add(d)
 	default:
 		if end, err = time.Parse(time.RFC3339, *e.Until); err != nil {
-			return end, api.Refuse("invalid %suntil %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", prefix, api.Redact(*e.Until))
+			return end, api.Refuse("invalid %suntil %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z",
+				prefix, api.Redact(*e.Until))
 		}
 	}
 	switch {

@@ -262,7 +262,8 @@ func (s *Service) checkPlan(name string) error {
 	case len(plans) == 0:
 		return api.Refuse("no plans are configured; add them to the config, as in plans: {scale: {tokens: 50000000}}, and increase its version")
 	case !s.Limiter.HasPlan(name):
-		return api.Refuse("unknown plan %.64q; %s", api.Redact(name), api.DidYouMean(name, plans, "expected one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
+		return api.Refuse("unknown plan %.64q; %s", api.Redact(name),
+			api.DidYouMean(name, plans, "expected one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
 	}
 	return nil
 }

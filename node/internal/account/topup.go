@@ -228,7 +228,12 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	if l.Previous() != nil { // usage is still reported during the next window, which may be a longer month
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
-	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: counter.Of(&l.Definition, l.Start()).Window, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
+	g := ledger.Grant{
+		GrantName: name,
+		Amount:    crdt.Milli(tokens) * crdt.Token,
+		Window:    counter.Of(&l.Definition, l.Start()).Window,
+		Until:     max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix()),
+	}
 	g.Owners, g.Source = plan.Owners(l.Keys, name.Key), ledger.SourceOf(l.Name, l.Places)
 	return g
 }

@@ -85,7 +85,8 @@ func (args Args) TTL() (time.Duration, error) {
 	}
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, api.Refuse("ttl must be a duration with a unit, such as 90s or 5m, from %v to %gh (at most %gm for a renewal)", reserve.MinTTL, reserve.MaxTTL.Hours(), reserve.MaxRenewal.Minutes())
+		return 0, api.Refuse("ttl must be a duration with a unit, such as 90s or 5m, from %v to %gh (at most %gm for a renewal)",
+			reserve.MinTTL, reserve.MaxTTL.Hours(), reserve.MaxRenewal.Minutes())
 	}
 	return ttl, nil
 }
@@ -269,7 +270,8 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 			if named && strings.Trim(value, "=") != "" { // either this word or the one already read as the key may be a secret, so hide the value
 				word = api.Redact(name) + "=…"
 			}
-			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))
+			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)",
+				word, req.Name, strings.Join(names, ", "))
 		}
 	}
 	return s.ParseKeyed(req, args)

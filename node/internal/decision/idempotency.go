@@ -54,7 +54,9 @@ func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
 	if !strings.EqualFold(name, IdempotencyArg) && (req.Op == Reserve || !strings.EqualFold(name, "ttl")) {
 		return false
 	}
-	return req.Op != TopUp && !slices.ContainsFunc(s.Limits(req), func(l *limiter.Limit) bool { return HasName(l.Keys, name) || strings.EqualFold(l.Amount, name) })
+	return req.Op != TopUp && !slices.ContainsFunc(s.Limits(req), func(l *limiter.Limit) bool {
+		return HasName(l.Keys, name) || strings.EqualFold(l.Amount, name)
+	})
 }
 
 // ParseKeyed is like Parse, but also accepts an idempotency key and, with a key, its ttl. It overwrites args. Front ends whose arguments may come

@@ -291,7 +291,10 @@ func (s *Service) execute(req *Request, res *Result) error {
 	done := false
 	if req.IdempotencyKey != "" && req.Op != TopUp && req.Op != Read {
 		var err error
-		kind := [...]limiter.OpKind{Take: limiter.OpTake, Reserve: limiter.OpReserve, Charge: limiter.OpCharge, Credit: limiter.OpCredit, Reset: limiter.OpReset}[req.Op]
+		kind := [...]limiter.OpKind{
+			Take: limiter.OpTake, Reserve: limiter.OpReserve,
+			Charge: limiter.OpCharge, Credit: limiter.OpCredit, Reset: limiter.OpReset,
+		}[req.Op]
 		done, err = s.once(kind, req, res)
 		if err != nil || done && req.Op.takes() {
 			return err

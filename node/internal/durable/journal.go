@@ -61,7 +61,10 @@ type Journal struct {
 
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
 func NewJournal(dir string, log *slog.Logger) *Journal {
-	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, synced: map[uint64]int64{}, limit: maxJournal}
+	j := &Journal{
+		dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed,
+		sizes: map[uint64]int64{}, synced: map[uint64]int64{}, limit: maxJournal,
+	}
 	j.manifest.path, j.manifest.sizes = dir+ManifestSuffix, map[uint64]int64{}
 	j.syncFile, j.syncDir = (*os.File).Sync, datafile.SyncDir
 	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: func([]byte) error { return j.syncFiles() }, hungAfter: syncHungAfter}
@@ -113,7 +116,8 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	for _, number := range numbers {
 		j.current = max(j.current, number+1)
 		if intact[number], err = j.replay(number, synced[number], each); err != nil {
-			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start", "file", j.path(number), "err", err)
+			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start",
+				"file", j.path(number), "err", err)
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(synced)) {
@@ -146,7 +150,8 @@ func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (
 		return 0, err
 	}
 	if skipped > 0 && intact >= synced { // if synced bytes are missing, the open method reports the loss instead
-		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost", "file", f.Name(), "offset", intact, "bytes", skipped)
+		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost",
+			"file", f.Name(), "offset", intact, "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
 	return intact, nil

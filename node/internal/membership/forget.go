@@ -15,9 +15,15 @@ func (s *Service) Forget(node string, force bool) error {
 	a := s.Refill.State.Load()
 	switch {
 	case a.HasLinkTo(node):
-		return &api.Refusal{Status: 409, Detail: fmt.Sprintf("%q is still reachable; %s, or, if it has just crashed, retry in %v", node, s.howToLeave(), s.Settings.Lease)}
+		return &api.Refusal{
+			Status: 409,
+			Detail: fmt.Sprintf("%q is still reachable; %s, or, if it has just crashed, retry in %v", node, s.howToLeave(), s.Settings.Lease),
+		}
 	case slices.Contains(s.Gossip.OtherKey(), node):
-		return &api.Refusal{Status: 409, Detail: fmt.Sprintf("%q is running with a different gossip key; correct gossip.keys, then run openclaw-edge reload", node)}
+		return &api.Refusal{
+			Status: 409,
+			Detail: fmt.Sprintf("%q is running with a different gossip key; correct gossip.keys, then run openclaw-edge reload", node),
+		}
 	}
 	if err := s.Storage.Forget(node); !errors.Is(err, snapshot.ErrNoValues) {
 		return s.concludeForgetWriter(node, err)

@@ -41,7 +41,8 @@ func newMetrics(cfg *Config) *metrics {
 			Name: "openclaw_handler_panics_total", Help: "Requests whose handler panicked, by front end. The log has the stack trace.",
 		}, []string{"front_end"}),
 	}
-	m.registry.MustRegister(cfg.Metrics, m.grpc, m.refused, m.panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(cfg.Metrics, m.grpc, m.refused, m.panics,
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "openclaw_memory_limit_bytes",
 		Help: "Memory that the process can use: the lowest of --max-memory, the limit of its container or systemd unit, GOMEMLIMIT, and what other processes leave of the machine's memory.",

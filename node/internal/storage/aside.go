@@ -74,7 +74,8 @@ func writeAside(dir, name string, data []byte) error {
 		}
 	}
 	if len(held) >= maxAside || size > asideBytes {
-		return fmt.Errorf("%s has %d files and would grow to %d bytes (maximum %d files and %d bytes); inspect the files, then delete them", dir, len(held), size, maxAside, asideBytes)
+		return fmt.Errorf("%s has %d files and would grow to %d bytes (maximum %d files and %d bytes); inspect the files, then delete them",
+			dir, len(held), size, maxAside, asideBytes)
 	}
 	return os.WriteFile(name, data, 0o600)
 }

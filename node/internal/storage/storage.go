@@ -117,7 +117,8 @@ func (s *Service) Open() error {
 		return err
 	}
 	if stores.Primary == nil {
-		s.cfg.Logger.Warn("persistence is disabled; state is kept only in the memory of this node and its peers", "backend", c.Persist.Backend, "data_dir", c.DataDir)
+		s.cfg.Logger.Warn("persistence is disabled; state is kept only in the memory of this node and its peers",
+			"backend", c.Persist.Backend, "data_dir", c.DataDir)
 		return nil
 	}
 	s.stores = stores

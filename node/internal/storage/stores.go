@@ -39,7 +39,8 @@ func (s *Service) openStores() (stores config.Stores, err error) {
 	case config.BackendCloudflare:
 		cf, err := cloudflare.New(cloudflare.Config{
 			AccountID: c.AccountID, NamespaceID: c.NamespaceID, Token: c.APIToken(), BaseURL: c.BaseURL,
-			Members: func() int { return len(s.cfg.Refill.State.Load().Expected(s.cfg.Gossip.View())) }, CallsFile: s.cfg.Settings.DataFile(callsFile), HTTPClient: s.cfg.Settings.KVClient,
+			Members:   func() int { return len(s.cfg.Refill.State.Load().Expected(s.cfg.Gossip.View())) },
+			CallsFile: s.cfg.Settings.DataFile(callsFile), HTTPClient: s.cfg.Settings.KVClient,
 		})
 		if err != nil {
 			return stores, err

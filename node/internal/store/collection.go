@@ -221,7 +221,9 @@ func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
 	switch {
 	case t.Opened && t.N > int64(l.Capacity): // the takes exceed the capacity, so some were refilled, and only the whole bucket records the refill
 		return false
-	case l.Window.Own() && !c.store.allKnow(peerapi.OwnWindowsSince): // the first release does not support this kind of window, and would request the whole bucket forever
+	// The first release does not support this kind of window, and would request the whole bucket
+	// forever.
+	case l.Window.Own() && !c.store.allKnow(peerapi.OwnWindowsSince):
 		return false
 	}
 	return e.ErasedBefore() == 0

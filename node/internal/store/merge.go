@@ -38,7 +38,9 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 func wasEvicted(old, b *crdt.Bucket) bool {
 	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
 		_, known := b.Slot(was.SlotID)
-		return !known && was.Writer != 0 && slices.ContainsFunc(b.Slots(), func(s crdt.Slot) bool { return s.Writer == was.Writer || s.Writer == DraftWriter(was.Writer) })
+		return !known && was.Writer != 0 && slices.ContainsFunc(b.Slots(), func(s crdt.Slot) bool {
+			return s.Writer == was.Writer || s.Writer == DraftWriter(was.Writer)
+		})
 	})
 }
 

@@ -55,7 +55,8 @@ func (s *Store) RestoreSteps(saved json.RawMessage) {
 // noteEarlier remembers the newest set from a store or a peer that is older than the active limits. A node with a new disk has no record of its
 // previous run, and uses that set instead.
 func (s *Store) noteEarlier(set *crdt.Set) {
-	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number && (known == nil || known.Edition.Number < set.Edition.Number) {
+	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number &&
+		(known == nil || known.Edition.Number < set.Edition.Number) {
 		s.earlier.Store(set)
 	}
 }

@@ -74,7 +74,10 @@ type table struct {
 
 // New returns a Store without limits or buckets.
 func New(cfg Config) *Store {
-	s := &Store{table: &table{cfg: cfg, urgent: make(chan struct{}, 1), seed: maphash.MakeSeed(), catalog: catalog{byID: map[uint32]*series{}, byWindow: map[window][]*series{}}}}
+	s := &Store{table: &table{
+		cfg: cfg, urgent: make(chan struct{}, 1), seed: maphash.MakeSeed(),
+		catalog: catalog{byID: map[uint32]*series{}, byWindow: map[window][]*series{}},
+	}}
 	cfg.NewSlots, cfg.SeriesOf = func() { s.serial.Add(1) }, s.seriesOf
 	s.serial.Store(1)
 	s.publish(holdersOf(new(limit.InForce)))

@@ -137,7 +137,8 @@ func (p *pass) deliver(ctx context.Context, id bucketID, e epochEvent) {
 		p.retries.Store(0)
 	case rejected.status == http.StatusGone:
 		p.requests.WithLabelValues("failed").Inc()
-		p.cfg.Log.Warn("webhook: the receiver responded with status 410; the event is not retried", "id", m.id, "type", m.Type, "limit", id.limit, "key", id.key)
+		p.cfg.Log.Warn("webhook: the receiver responded with status 410; the event is not retried",
+			"id", m.id, "type", m.Type, "limit", id.limit, "key", id.key)
 	default:
 		p.requests.WithLabelValues("failed").Inc()
 		p.lastErr.Store(&err)

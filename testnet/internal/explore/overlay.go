@@ -37,8 +37,9 @@ var replacements = []replacement{
 	{"os/tempfile.go", "uint64(uint32(runtime_rand()))", "replayName()"},
 
 	// The order of maps whose keys contain pointers, such as the children of a context.
-	{"runtime/alg.go", "h uintptr) uintptr {\n\tif t.TFlag&abi.TFlagRegularMemory != 0", "h uintptr) uintptr { if replayIsPointer(t) { return replayPointerHash(p, h) }\n" +
-		"if t.TFlag&abi.TFlagRegularMemory != 0 && !t.Pointers()"},
+	{"runtime/alg.go", "h uintptr) uintptr {\n\tif t.TFlag&abi.TFlagRegularMemory != 0",
+		"h uintptr) uintptr { if replayIsPointer(t) { return replayPointerHash(p, h) }\n" +
+			"if t.TFlag&abi.TFlagRegularMemory != 0 && !t.Pointers()"},
 	{"internal/abi/map.go", "\tHasher ", "\tReplayHasher "},
 	{"reflect/map.go", "mt.Hasher = ", "mt.ReplayHasher = "},
 

@@ -36,7 +36,8 @@ func Convert(paths []string, opts Options) (text []byte, warnings []string, err 
 		c.readPath(path)
 	}
 	if len(c.errs) == 0 && len(c.domains) == 0 {
-		c.errs = append(c.errs, fmt.Errorf("%s: found no config; expected YAML with domain and descriptors, or a ConfigMap that contains it", strings.Join(paths, ", ")))
+		c.errs = append(c.errs, fmt.Errorf("%s: found no config; expected YAML with domain and descriptors, or a ConfigMap that contains it",
+			strings.Join(paths, ", ")))
 	}
 	if len(c.errs) == 0 {
 		c.flatten()

@@ -48,9 +48,12 @@ var windows = map[string]string{"second": "second", "minute": "minute", "hour": 
 // The field names of each level. envoyproxy/ratelimit accepts all of them on every level, and ignores those on the wrong level.
 var (
 	domainFields     = []string{"domain", "descriptors", "name"} // Envoy Gateway writes a name
-	descriptorFields = []string{"key", "value", "rate_limit", "descriptors", "shadow_mode", "quota_mode", "share_threshold", "detailed_metric", "value_to_metric", "metadata"}
-	limitFields      = []string{"unit", "requests_per_unit", "unlimited", "name", "replaces"}
-	allFields        = slices.Concat(domainFields, descriptorFields, limitFields)
+	descriptorFields = []string{
+		"key", "value", "rate_limit", "descriptors", "shadow_mode", "quota_mode", "share_threshold",
+		"detailed_metric", "value_to_metric", "metadata",
+	}
+	limitFields = []string{"unit", "requests_per_unit", "unlimited", "name", "replaces"}
+	allFields   = slices.Concat(domainFields, descriptorFields, limitFields)
 )
 
 // checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. The parameter here lists the fields that belong on this level.
@@ -194,7 +197,8 @@ func (r *reader) readLimit(n *yaml.Node) *rateLimit {
 			r.fail(r.at(count), "requests_per_unit must be an integer from 0 to %d, not %.40q", uint32(math.MaxUint32), count.Value)
 		case l.window == "second" && l.requests > crdt.MaxRate:
 			l.requests, l.window = 60*l.requests, "minute"
-			r.warn(r.at(count), fmt.Sprintf("a window of one second allows at most %d requests, so this limit became 60 times as many per minute", crdt.MaxRate))
+			r.warn(r.at(count),
+				fmt.Sprintf("a window of one second allows at most %d requests, so this limit became 60 times as many per minute", crdt.MaxRate))
 		}
 	} else if !l.unlimited {
 		r.warn(r.at(n), "requests_per_unit is missing, so every request is denied, as in envoyproxy/ratelimit")

@@ -49,7 +49,8 @@ func (g *generator) firstConfig() (string, error) {
 		g.warn("without TLS, tokens travel in clear text; set tls in %s, or use a trusted network", configFile)
 	}
 	persist, err := g.Settings.persist()
-	return fmt.Sprintf(configHead, g.Settings.Cluster) + exampleLimits + fmt.Sprintf(configTail, tlsComment, joinList(g.Nodes), voterCount(g.Nodes)) + persist, err
+	return fmt.Sprintf(configHead, g.Settings.Cluster) + exampleLimits +
+		fmt.Sprintf(configTail, tlsComment, joinList(g.Nodes), voterCount(g.Nodes)) + persist, err
 }
 
 // configs gives all nodes one config. An edited copy replaces those that are not edited.

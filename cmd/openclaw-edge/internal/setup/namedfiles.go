@@ -84,7 +84,9 @@ func (g *generator) shareNamed(name, setting string) error {
 		return err
 	}
 	next, _ := version.(int)
-	return g.object(s.source, fmt.Sprintf("running nodes reject a changed list under the same version; set version: %d in %s", next+1, configFile), s.isUnanimous)
+	return g.object(s.source,
+		fmt.Sprintf("running nodes reject a changed list under the same version; set version: %d in %s", next+1, configFile),
+		s.isUnanimous)
 }
 
 // checkNamed validates a file as a node would.

@@ -33,7 +33,8 @@ func (g *generator) recoverState(copied []node) (err error) {
 	s.Config, _ = g.dir.read(first.file(configFile))
 	for _, n := range copied {
 		if text, _ := g.dir.read(n.file(configFile)); text != s.Config {
-			return fmt.Errorf("%s and %s differ; delete the outdated one, and copy the other in its place", g.dir.path(first.file(configFile)), g.dir.path(n.file(configFile)))
+			return fmt.Errorf("%s and %s differ; delete the outdated one, and copy the other in its place",
+				g.dir.path(first.file(configFile)), g.dir.path(n.file(configFile)))
 		}
 	}
 	c, _, err := config.ReadWithoutSecrets(g.dir.path(first.file(configFile)))

@@ -75,7 +75,8 @@ func (s Settings) persist() (string, error) {
 	case os.Getenv(kvTokenEnv) == "":
 		return "", fmt.Errorf("--kv-account: export %s, a Cloudflare API token with the permission \"Workers KV Storage: Edit\"", kvTokenEnv)
 	default:
-		text += fmt.Sprintf("  kv:\n    backend: cloudflare\n    account_id: %q\n    namespace_id: %q\n    token_env: %s\n", s.KVAccount, s.KVNamespace, kvTokenEnv)
+		text += fmt.Sprintf("  kv:\n    backend: cloudflare\n    account_id: %q\n    namespace_id: %q\n    token_env: %s\n",
+			s.KVAccount, s.KVNamespace, kvTokenEnv)
 	}
 	if s.RedisURL != "" {
 		address, err := withPasswordReference(s.RedisURL)

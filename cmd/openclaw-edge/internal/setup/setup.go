@@ -131,7 +131,10 @@ func plan(o Options, now time.Time) (*generator, error) {
 		return nil, errors.New("--new-ca, --renew and --retire-ca are three steps; pass one, and deploy it before the next")
 	}
 	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}}
-	steps := []func() error{g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates, g.namedFiles, g.monitoring, g.checkMonitoring, g.revise, g.scripts}
+	steps := []func() error{
+		g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates,
+		g.namedFiles, g.monitoring, g.checkMonitoring, g.revise, g.scripts,
+	}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, cmp.Or(g.dir.err, err)

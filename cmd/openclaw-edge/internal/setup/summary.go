@@ -16,7 +16,8 @@ func (g *generator) summary() string {
 	}
 	text += fmt.Sprintf("Applications find the URLs and the API token in %s.\n", g.dir.path(clientFile))
 	if !g.Settings.NoTLS {
-		text += fmt.Sprintf("They must trust %s.\nThe certificates expire on %s. Before then, run: openclaw-edge init %s --renew\n", g.dir.path(caFile), date(g.expires), g.argument(""))
+		text += fmt.Sprintf("They must trust %s.\nThe certificates expire on %s. Before then, run: openclaw-edge init %s --renew\n",
+			g.dir.path(caFile), date(g.expires), g.argument(""))
 	}
 	switch {
 	case g.isAdopted:
@@ -24,7 +25,8 @@ func (g *generator) summary() string {
 	case len(g.dir.pending) == 0:
 		text += "\nNo file has changed since the last run of init.\n"
 	case g.isNew():
-		text += fmt.Sprintf("\nDefine your limits in %s, and copy them to the other nodes' directories:\n  openclaw-edge init %s\n", g.dir.path(g.Nodes[0].file(configFile)), g.argument(""))
+		text += fmt.Sprintf("\nDefine your limits in %s, and copy them to the other nodes' directories:\n  openclaw-edge init %s\n",
+			g.dir.path(g.Nodes[0].file(configFile)), g.argument(""))
 	}
 	text += fmt.Sprintf("\nDeploy the files to the machines, which need the package and rsync. Without root's login, add --user NAME:\n  %s\n", g.command(deployFile))
 	text += "\nOr run these commands, each only after the one before has succeeded:\n" + g.nodeCommands(g.Removed, "reload") +

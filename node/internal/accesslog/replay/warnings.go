@@ -28,7 +28,8 @@ func warnings(logs []*accesslog.Log, p *player, r *Report) (all []string) {
 		}
 		if log.Late > 0 {
 			all = append(all, fmt.Sprintf("%s: late lines were not played (%d); the first is line %d, which is %v behind line %d; "+
-				"remove that line if its time is wrong, pass each log as a file of its own, or sort it", log.Name, log.Late, log.FirstLate, log.FirstLateBy, log.FirstAhead))
+				"remove that line if its time is wrong, pass each log as a file of its own, or sort it",
+				log.Name, log.Late, log.FirstLate, log.FirstLateBy, log.FirstAhead))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.wanted.Fields)) {

@@ -45,7 +45,10 @@ func (t Terms) Legacy(note string) string {
 
 // Legacy returns the account as older nodes keep it. Its At is 0 if neither plan nor block was written.
 func (a *Account) Legacy() crdt.Customer {
-	c := crdt.Customer{Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Legacy(a.Block.Value), At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At)}
+	c := crdt.Customer{
+		Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Legacy(a.Block.Value),
+		At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At),
+	}
 	if c.At == c.Replaces { // an older node wrote both
 		c.Replaces = a.Plan.Replaces
 	}

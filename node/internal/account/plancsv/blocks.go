@@ -110,7 +110,8 @@ func endTime(field, cell string) (end string, zoneAssumed bool, err error) {
 	case dates == nil || clocks == nil || zones == nil:
 		return "", false, invalid
 	case !dates[0].Equal(dates[len(dates)-1]):
-		return "", false, fmt.Errorf("%s %q is ambiguous; write %s or %s", field, cell, dates[0].Format(time.DateOnly), dates[len(dates)-1].Format(time.DateOnly))
+		return "", false, fmt.Errorf("%s %q is ambiguous; write %s or %s",
+			field, cell, dates[0].Format(time.DateOnly), dates[len(dates)-1].Format(time.DateOnly))
 	}
 	_, offset := zones[0].Zone()
 	at := dates[0].Add(clocks[0].Sub(clocks[0].Truncate(24*time.Hour)) - time.Duration(offset)*time.Second)

@@ -65,7 +65,10 @@ var limitField = regexp.MustCompile(`(?i)^(.+?)[._ ]+(capacity|refill[_ ]rate)$`
 // column returns the meaning of a cell of the header.
 func (s Schema) column(cell string) column {
 	cell = api.UnescapeCell(cell)
-	for role, name := range map[role]string{customerColumn: "customer", planColumn: "plan", blockedColumn: "blocked", forColumn: "blocked_for", untilColumn: "blocked_until"} {
+	for role, name := range map[role]string{
+		customerColumn: "customer", planColumn: "plan", blockedColumn: "blocked",
+		forColumn: "blocked_for", untilColumn: "blocked_until",
+	} {
 		if strings.EqualFold(strings.ReplaceAll(cell, " ", "_"), name) {
 			return column{role: role}
 		}

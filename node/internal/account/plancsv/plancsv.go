@@ -192,7 +192,8 @@ func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 		line := row.Line
 		row.Line = kept[j].Line
 		if !reflect.DeepEqual(row, &kept[j]) {
-			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Key, row.Value), row.Line)
+			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows",
+				line, row.Key, h.shown(row.Key, row.Value), row.Line)
 		}
 		freed := row.need()
 		_ = h.Memory.Add(memory.Need{Data: -freed.Data, Working: -freed.Working}) // a lower need is no new error
@@ -301,7 +302,8 @@ func (h *header) customer(cell string) (key, value string, err error) {
 		key = h.Keys[0]
 	}
 	if key == "" || hasKey && cell[0] != '=' && key != "customer" {
-		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", h.shown("", cell), list(h.Keys))
+		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)",
+			h.shown("", cell), list(h.Keys))
 	}
 	return key, cell, nil
 }

@@ -110,7 +110,8 @@ func (k *Key) Body() api.Bucket {
 	}
 	u := k.Used()
 	return api.Bucket{
-		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
+		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved,
+		Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
 		RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: slots,
 		LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
 		OverrideUntil: u.OverrideUntil, Then: u.Then,

@@ -86,6 +86,7 @@ func (r *Recorder) Record(c Cause, attrs ...any) {
 	}
 	r.mu.Unlock()
 	if due {
-		r.log.Error("data dropped; each cause is logged once a minute, and openclaw_data_dropped_total counts every item", append([]any{"kind", c.Kind, "reason", c.Reason}, attrs...)...)
+		r.log.Error("data dropped; each cause is logged once a minute, and openclaw_data_dropped_total counts every item",
+			append([]any{"kind", c.Kind, "reason", c.Reason}, attrs...)...)
 	}
 }

@@ -16,7 +16,9 @@ func (d *diagnosis) checkCallers() {
 			cause += ` ("` + d.Rejected.Limit + `")`
 		}
 		causes = append(causes, cause)
-		steps = append(steps, "compare the names in callers and Envoy rules with openclaw-edge limits", "if a limit was renamed or removed, update the callers or put it back")
+		steps = append(steps,
+			"compare the names in callers and Envoy rules with openclaw-edge limits",
+			"if a limit was renamed or removed, update the callers or put it back")
 	}
 	if caller := d.Rejected.TLS; caller.Cause != "" {
 		causes = append(causes, caller.Cause+" (such as "+caller.Address+")")

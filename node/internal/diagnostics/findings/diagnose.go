@@ -143,5 +143,6 @@ func (s *State) checkAddresses(nodes []string) string {
 	if sharing := s.where(func(m *Member) bool { return m.Address == silent.Address }); len(sharing) > 1 {
 		return fmt.Sprintf("%s advertise the same address, %s, so set --advertise on each unless one has replaced the other; ", list(sharing), silent.Address)
 	}
-	return fmt.Sprintf("set --advertise if %s is not the right address for %s, or %s for this node; ", silent.Address, silent.Node, cmp.Or(s.member(s.Node).Address, "the logged one"))
+	return fmt.Sprintf("set --advertise if %s is not the right address for %s, or %s for this node; ",
+		silent.Address, silent.Node, cmp.Or(s.member(s.Node).Address, "the logged one"))
 }

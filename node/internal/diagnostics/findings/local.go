@@ -49,7 +49,8 @@ func (d *diagnosis) checkStores(isStarted bool) {
 	if isStarted && len(d.UnknownWriters) > 0 {
 		d.add(finding{
 			id: "unknown_writers", severity: warning, nodes: d.UnknownWriters,
-			problem: "the stores have values of " + list(d.UnknownWriters) + ", which this cluster does not know as members, and each start merges their usage and " +
+			problem: "the stores have values of " + list(d.UnknownWriters) +
+				", which this cluster does not know as members, and each start merges their usage and " +
 				"customers; they come from earlier nodes that had no lasting disk, or from another cluster that shares a store",
 			action: "give another cluster its own Redis database or KV namespace; for each node that is gone, run: openclaw-edge forget NAME",
 		})
@@ -131,7 +132,9 @@ func (d *diagnosis) checkSettings() {
 		problem: "some JSON Web Tokens do not count, or may stop counting, and their users are then limited as anonymous", action: "the log has the reason",
 	})
 	add(d.Failover && !d.HasBackups, finding{
-		id: "failover", severity: warning, problem: "failover is on, but has no effect, because no limit has a backup", action: "add backup to the limits that must keep serving",
+		id: "failover", severity: warning,
+		problem: "failover is on, but has no effect, because no limit has a backup",
+		action:  "add backup to the limits that must keep serving",
 	})
 	add(d.Failover && d.HasBackups, finding{
 		id: "failover", severity: warning,

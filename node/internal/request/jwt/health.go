@@ -167,9 +167,11 @@ func (v *Verifier) diagnose(s *state, recent tally) finding {
 	case rejected >= minRequests && valid == 0:
 		return finding{descriptions[commonest].label, fmt.Sprintf("no token counts, most often because %v%s", commonest, advice)}
 	case unknown >= minRequests && unknown >= valid:
-		return finding{"most unknown", "many tokens do not count, because " + UnknownKey.String() + "; note that jwks_url, jwks_file and secret_env turn OpenID discovery off"}
+		return finding{"most unknown", "many tokens do not count, because " + UnknownKey.String() +
+			"; note that jwks_url, jwks_file and secret_env turn OpenID discovery off"}
 	case unusable != "":
-		return finding{"claim " + unusable, fmt.Sprintf("a limit is keyed by the claim %q, but no valid token has had it as a single value%s", unusable, advice)}
+		return finding{"claim " + unusable,
+			fmt.Sprintf("a limit is keyed by the claim %q, but no valid token has had it as a single value%s", unusable, advice)}
 	case recent.foreign >= minRequests:
 		return finding{"some foreign", "some correctly signed tokens do not count: " + v.lastForeign.Load().text}
 	case recent.results[Absent] >= minRequests && rejected == 0 && !v.health.hasCounted:

@@ -8,10 +8,14 @@ import (
 )
 
 var (
-	tokensDesc  = prometheus.NewDesc("openclaw_jwt_tokens_total", "Requests whose token a limit has read, by result. Only a valid token has claims.", []string{"result"}, nil)
-	foreignDesc = prometheus.NewDesc("openclaw_jwt_foreign_tokens_total", "Requests whose token is correctly signed and has not expired, but has another issuer or audience.", nil, nil)
-	keysDesc    = prometheus.NewDesc("openclaw_jwt_keys", "Keys and secrets that verify tokens.", nil, nil)
-	ageDesc     = prometheus.NewDesc("openclaw_jwt_keys_age_seconds", "Time since the oldest keys were fetched from jwks_url or by discovery, or +Inf if some never were.", nil, nil)
+	tokensDesc = prometheus.NewDesc("openclaw_jwt_tokens_total",
+		"Requests whose token a limit has read, by result. Only a valid token has claims.",
+		[]string{"result"}, nil)
+	foreignDesc = prometheus.NewDesc("openclaw_jwt_foreign_tokens_total",
+		"Requests whose token is correctly signed and has not expired, but has another issuer or audience.", nil, nil)
+	keysDesc = prometheus.NewDesc("openclaw_jwt_keys", "Keys and secrets that verify tokens.", nil, nil)
+	ageDesc  = prometheus.NewDesc("openclaw_jwt_keys_age_seconds",
+		"Time since the oldest keys were fetched from jwks_url or by discovery, or +Inf if some never were.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -39,7 +39,10 @@ const (
 	Unknown // a source that only a later version knows
 )
 
-var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global, "host": Host, "claim": Claim}
+var sources = map[string]Source{
+	"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP,
+	"path": Path, "method": Method, "global": Global, "host": Host, "claim": Claim,
+}
 
 // Part is one part of a key setting. Its text is a source, then optionally ",lower" and ",hash":
 //

@@ -120,7 +120,10 @@ func compile(conditions []crdt.Condition, places []string) (all []condition) {
 			clauses = append(clauses, clause{field: methodField, attribute: api.AttrMethod, values: c.Methods})
 		}
 		if len(c.Hosts)+len(c.HostExpressions) > 0 {
-			clauses = append(clauses, clause{field: hostField, attribute: api.AttrHost, values: c.Hosts, expressions: compileExpressions(c.HostExpressions, hostField)})
+			clauses = append(clauses, clause{
+				field: hostField, attribute: api.AttrHost,
+				values: c.Hosts, expressions: compileExpressions(c.HostExpressions, hostField),
+			})
 		}
 		if len(c.Paths)+len(c.PathExpressions) > 0 {
 			path := clause{field: pathField, attribute: api.AttrPath, values: c.Paths, expressions: compileExpressions(c.PathExpressions, pathField)}

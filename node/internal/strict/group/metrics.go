@@ -7,12 +7,15 @@ import (
 )
 
 var (
-	availableDesc   = prometheus.NewDesc("openclaw_strict_available", "1 if this node reaches a leader, 0 if it denies all requests to strict limits.", nil, nil)
+	availableDesc = prometheus.NewDesc("openclaw_strict_available",
+		"1 if this node reaches a leader, 0 if it denies all requests to strict limits.", nil, nil)
 	coordinatorDesc = prometheus.NewDesc("openclaw_strict_coordinator", "1 if this node is the leader of strict limits.", nil, nil)
-	waitingDesc     = prometheus.NewDesc("openclaw_strict_waiting_for_data", "1 if this node denies all requests to strict limits because it may have missed their data.", nil, nil)
+	waitingDesc     = prometheus.NewDesc("openclaw_strict_waiting_for_data",
+		"1 if this node denies all requests to strict limits because it may have missed their data.", nil, nil)
 	termDesc        = prometheus.NewDesc("openclaw_strict_term", "The highest election term that this node knows. It increases with every takeover.", nil, nil)
 	votersDesc      = prometheus.NewDesc("openclaw_strict_voters", "Nodes of which a majority must store each decision on a strict limit.", nil, nil)
-	streamBytesDesc = prometheus.NewDesc("openclaw_strict_stream_bytes_total", "Bytes of Raft streams sent and received. They use the gossip port, but are not part of openclaw_gossip_bytes_total.", []string{"direction"}, nil)
+	streamBytesDesc = prometheus.NewDesc("openclaw_strict_stream_bytes_total",
+		"Bytes of Raft streams sent and received. They use the gossip port, but are not part of openclaw_gossip_bytes_total.", []string{"direction"}, nil)
 )
 
 func newTakeovers() prometheus.Counter {

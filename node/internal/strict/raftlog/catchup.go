@@ -57,7 +57,8 @@ func (s *session) finishCopy(err error) {
 	c.offer = nil
 	c.failed++
 	if c.failed == warnAfterCopies {
-		s.cfg.Logger.Warn("cannot copy the state of strict limits from their leader; this node confirms no decisions until a retry succeeds", "peer", c.from, "err", err)
+		s.cfg.Logger.Warn("cannot copy the state of strict limits from their leader; this node confirms no decisions until a retry succeeds",
+			"peer", c.from, "err", err)
 	}
 }
 

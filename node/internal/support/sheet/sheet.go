@@ -98,7 +98,8 @@ func (r *Reader) Next() (cells []string, line int, err error) {
 		r.text.rowSize = 0
 		cells, err = r.rows.Read()
 		if syntax, ok := errors.AsType[*csv.ParseError](err); ok {
-			return nil, 0, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, r.HeaderLine+syntax.StartLine, syntax.Err)
+			return nil, 0, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`,
+				r.HeaderLine+syntax.StartLine, syntax.Err)
 		}
 		if err != nil {
 			return nil, 0, err

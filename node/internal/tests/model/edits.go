@@ -331,7 +331,9 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 // definition, the model accepts both that a lockout of that definition returns and that it does not.
 func (m *Model) bringLocksBack(l Limit, editedAt time.Time) {
 	for id, a := range m.asideLocks {
-		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.locationAt(editedAt).byMinute() != l.locationAt(editedAt).byMinute() || !m.Tolerates(EditedLock)) {
+		if id.Limit != l.Name ||
+			id.counting != l.counting() &&
+				(a.limit.locationAt(editedAt).byMinute() != l.locationAt(editedAt).byMinute() || !m.Tolerates(EditedLock)) {
 			continue
 		}
 		lock := m.locks[id.BucketID]

@@ -99,7 +99,8 @@ func New(cfg Config, now time.Time) *Model {
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
-		erased: m.erased, behind: m.behind, stalled: m.stalled, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
+		erased: m.erased, behind: m.behind, stalled: m.stalled,
+		crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
 		due: m.due, startedAt: m.startedAt, lockOwners: maps.Clone(m.lockOwners),
 		replaced: m.replaced, takes: slices.Clone(m.takes), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {

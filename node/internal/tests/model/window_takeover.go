@@ -31,8 +31,10 @@ func (m *Model) keepForRevert(b *Bucket) {
 	for _, w := range m.replaced {
 		continues := w.limit == l.Name && l.locationAt(w.editedAt) == id.location && w.location.byMinute() == id.location.byMinute()
 		if continues && w.ends.After(latest(l.windowEnd(m.Now), m.aside[id].ends)) {
-			m.aside[id] = aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: w.ends, editedAt: w.editedAt, expires: w.editedAt.Add(keptAsideFor),
-				keepsPrevious: w.keepsPrevious}
+			m.aside[id] = aside{
+				Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now,
+				ends: w.ends, editedAt: w.editedAt, expires: w.editedAt.Add(keptAsideFor), keepsPrevious: w.keepsPrevious,
+			}
 		}
 	}
 }
