@@ -90,6 +90,7 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	private.Of(n.Limiter).Compatibility().Set(cfg.CompatibilityLevel)
 	private.Of(n.Limiter).SetProxies(cfg.TrustedProxies)
 	private.Of(n.Limiter).Store().SetBudget(n.memory)
+	private.Of(n.Limiter).Store().SetReserved(private.IsReserved(n.Reservations))
 	n.start = private.Of(n.Limiter).StartGate()
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)

@@ -91,10 +91,14 @@ func (n *Node) shortage() *findings.Shortage {
 	}
 	m := &findings.Shortage{Load: usage.Load, Grown: usage.Grown.String(), AdvisedBytes: max(usage.AdvisedBytes, n.memory.Max())}
 	if l := n.limitOf(usage.Grown); l != nil {
-		if short == nil && isBounded(l) {
+		kept := usage.Kept[usage.Grown]
+		if short == nil && isBounded(l) && kept < int64(l.MaxBuckets) {
 			return nil // it grows no further, and any other limit is reported before it is closed
 		}
 		m.GrownLimit, m.AdvisedBuckets = l.Name, advisedBuckets(l, usage.Keep)
+		if m.AdvisedBuckets <= kept { // new keys would find nothing to replace
+			m.AdvisedBuckets = 0
+		}
 	}
 	for _, t := range usage.Largest {
 		m.Largest = append(m.Largest, t.String())

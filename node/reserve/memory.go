@@ -16,4 +16,12 @@ func init() {
 		records := r.size() + r.states[reservationWaiting]
 		return int64(records) * heapPerRecord, int64(r.requests(keysBudget)+r.requests(resetsBudget)) * heapPerKey
 	}
+	private.IsReserved = func(reservations any) func(limit, key string) bool {
+		s := &reservations.(*Reservations).shares
+		return func(limit, key string) bool {
+			s.mu.RLock()
+			defer s.mu.RUnlock()
+			return s.find(limit, key) != nil
+		}
+	}
 }

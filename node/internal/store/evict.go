@@ -18,7 +18,7 @@ import (
 //
 // A customer with a plan, an override or a top-up always gets a bucket, and keeps it while anything is used.
 
-// accountRoom is how many buckets of such customers a limit may hold beyond max_buckets. They need a bound, because a key such as [org, user]
+// accountRoom is how many buckets of such customers, and of peers, a limit may hold beyond max_buckets. They need a bound, because a key such as [org, user]
 // can give one customer any number of buckets.
 const accountRoom = plan.Most
 
@@ -132,6 +132,15 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 		sh.added.Copied++
 	}
 	return sh.insert(s.hash(key), l.Counts, newEntry(key, l.Series, l.Segment(key), crdt.NewBucket(l.Reading())))
+}
+
+// createForUsage is create for a peer's bucket that could not be evicted. That gets room beyond
+// max_buckets if it must. A node adds no key of its own there, so each peer can add at most as many.
+func (s *Store) createForUsage(sh *shard, l *Limit, key string) row {
+	if b := s.create(sh, l, key, Copy); b.entry != nil {
+		return b
+	}
+	return s.create(sh, l, key, Admit)
 }
 
 // slot returns the ID for a new slot of this node.

@@ -152,7 +152,8 @@ func (s *Store) check(in *crdt.Entry, isValid bool) bool {
 // bucket is on its way, and joinTaken returns gossip.ErrNotYet. Otherwise this node has evicted the bucket, and ignores the slot. Should it take
 // from that bucket again, the peers see what it lacks and send it; see Store.echo.
 //
-// The slot of a sliding window is never ignored, because the peer sends each cell only once. The node asks for the whole bucket instead.
+// The slot of a sliding window is never ignored, because the peer sends each cell only once. Nor is
+// a quota's slot with more than one token. The node asks for the whole bucket instead.
 func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	s, key := c.store, keyOf(in)
 	s.followMark(l, in.Taken.Touched)
@@ -175,7 +176,10 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		}
 	}
 	isNew := here.entry == nil || l.Stale(&here.Bucket)
-	if here.entry == nil && (in.Taken.Opened || l.Sliding > 0 && s.CaughtUp()) {
+	isBilled := here.entry == nil && l.Window != crdt.NoWindow && in.Taken.N > int64(crdt.Token) && s.CaughtUp()
+	if isBilled {
+		here = s.createForUsage(here.shard, l, key)
+	} else if here.entry == nil && (in.Taken.Opened || l.Sliding > 0 && s.CaughtUp()) {
 		here = s.create(here.shard, l, key, Copy)
 	}
 	known := false
@@ -194,6 +198,9 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		learnt, known = here.JoinTaken(in.Taken)
 	}
 	if !known {
+		if isBilled && here.entry != nil {
+			s.echo(here)
+		}
 		return 0, false, s.handleUnknownSlot(here, l, in.Taken)
 	}
 	if learnt {

@@ -35,10 +35,13 @@ const (
 )
 
 // footprint is the size of some buckets in bytes. See memory.Sizes.
-type footprint struct{ heap, saved, later int64 }
+type footprint struct {
+	heap, saved, later int64
+	kept               int64 // how many of the buckets a lower max_buckets would not evict; an estimate
+}
 
 func (f footprint) plus(o footprint) footprint {
-	return footprint{f.heap + o.heap, f.saved + o.saved, f.later + o.later}
+	return footprint{f.heap + o.heap, f.saved + o.saved, f.later + o.later, f.kept + o.kept}
 }
 
 // meter holds the results of Measure.
@@ -143,6 +146,9 @@ func (e *entry) footprint(leastCells int64) footprint {
 		f.saved += max(cells/5, cells-unsavedCellBytes)
 		f.later = max(0, leastCells-cells)
 	}
+	if e.Used() > crdt.Token || e.customer.HasAccount() {
+		f.kept = 1
+	}
 	if e.IsQuota() {
 		f.later += restoreSlots * slotBytes
 		if cap(e.Slots()) <= len(e.room) { // its own slot has to move out too
@@ -157,7 +163,7 @@ func (e *entry) footprint(leastCells int64) footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
-	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, Besides: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
+	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, Besides: map[memory.Table]int64{}, Kept: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
 	peers := int64(max(0, len(s.cfg.View().Members)-1))
 	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
@@ -179,7 +185,9 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	for _, l := range s.InForce().All {
 		if previous := l.Previous(); previous != nil {
 			now, then := bySeries[l.Series], bySeries[previous.Series]
-			bySeries[l.Series] = now.plus(footprint{max(0, now.heap-then.heap) / 2, max(0, now.saved-then.saved) / 2, max(0, now.later-then.later) / 2})
+			bySeries[l.Series] = now.plus(footprint{
+				heap: max(0, now.heap-then.heap) / 2, saved: max(0, now.saved-then.saved) / 2, later: max(0, now.later-then.later) / 2,
+			})
 		}
 	}
 	inUse := s.catalog.inUse()
@@ -195,7 +203,9 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		if owner := s.active.Load().owners[in.name]; owner != nil {
 			in.name = owner.Name
 		}
-		add(memory.Buckets(in.name), bySeries[in.id])
+		t := memory.Buckets(in.name)
+		add(t, bySeries[in.id])
+		sizes.Kept[t] = max(sizes.Kept[t], bySeries[in.id].kept)
 	}
 	return sizes
 }

@@ -194,7 +194,12 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), (l.HasTooManySteps() || s.isClosed(l)) && s.mayDrop(l, m.theirs, m.at, 0):
 		return row{} // the bucket would be evicted next, and peers would then send it again and again
 	}
-	here := s.create(sh, l, m.key, mode)
+	var here row
+	if mode == Copy && !isLocks(l) {
+		here = s.createForUsage(sh, l, m.key)
+	} else {
+		here = s.create(sh, l, m.key, mode)
+	}
 	if here.entry == nil {
 		s.noMemory.Add(1)
 		s.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)

@@ -69,6 +69,8 @@ type table struct {
 	hasCells atomic.Bool     // a sliding window's bucket has been in this run's memory or snapshots
 	aside    [2]atomic.Int64 // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
 
+	isReserved func(limit, key string) bool // see SetReserved
+
 	invalid, noMemory atomic.Uint64 // how many buckets from peers and stores were dropped for each reason
 }
 

@@ -17,6 +17,10 @@ type Trimmed struct {
 	Unused, Used int // the buckets without usage, and with up to one token
 }
 
+// SetReserved must be called before NoteMerged. The function reports whether a key has a
+// reservation whose usage is not known yet. It is called under a shard's lock.
+func (s *Store) SetReserved(isReserved func(limit, key string) bool) { s.isReserved = isReserved }
+
 // NoteMerged records whether the buckets have the usage of the cluster: the node has all stored
 // data, is in the majority, and is not being synced. Only one side of a partition may trim, or a
 // key could gain a token on each.
@@ -62,7 +66,8 @@ func (s *Store) Trim() (all []Trimmed) {
 func (s *Store) trim(l *Limit, most crdt.Milli) (evicted int) {
 	qualifies := func(b row) bool {
 		r := l.Reading()
-		return isCandidate(b, l, most) && !b.is(setAside) && s.isQuiet(b, r) && s.mayEvict(b, l, r, most)
+		isIdle := isCandidate(b, l, most) && !b.is(setAside) && s.isQuiet(b, r)
+		return isIdle && s.mayEvict(b, l, r, most) && !s.isReserved(l.Name, b.key())
 	}
 	var candidates [Shards]int
 	total, excess := 0, -int(l.MaxBuckets)

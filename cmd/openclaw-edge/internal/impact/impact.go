@@ -43,9 +43,12 @@ func boundWarnings(old, next *crdt.Definition) []string {
 	if to >= from || next.InFlight {
 		return nil
 	}
-	effect := "keys that have used at most one token are evicted, and leave the usage export"
-	if next.Strict {
+	effect := "keys that have used at most one token are evicted: they get that token back, and leave the usage export"
+	switch {
+	case next.Strict:
 		effect = "new keys are denied"
+	case next.CountWhen != nil && next.Capacity == crdt.Token:
+		effect = "new keys are not counted"
 	}
 	return []string{fmt.Sprintf("limit %s: max_buckets falls from %d to %d; beyond that number, %s", next.Name, from, to, effect)}
 }

@@ -33,7 +33,7 @@ func TestWarnings(t *testing.T) {
 		{[]string{", strict: true", ""}, "limit api: without strict, a burst can exceed it, and a crash can lose its latest usage"},
 		{[]string{"capacity: 100", "capacity: 100, max_buckets: 9"}, "limit api: max_buckets falls from 1000000 to 9; beyond that number, new keys are denied"},
 		{[]string{"capacity: 20", "capacity: 20, max_buckets: 9"},
-			"limit burst: max_buckets falls from 1000000 to 9; beyond that number, keys that have used at most one token are evicted, and leave the usage export"},
+			"limit burst: max_buckets falls from 1000000 to 9; beyond that number, keys that have used at most one token are evicted: they get that token back, and leave the usage export"},
 		{[]string{"capacity: 20", "capacity: 20, max_buckets: 2000000"}, ""},
 		{[]string{"capacity: 20", "capacity: 10"}, "limit burst: capacity falls from 20 to 10"},
 		{[]string{"2s", "4s"}, "limit burst: rate falls from 10/s to 5/s\nlimit burst in plan team: rate falls from 20/s to 10/s"},

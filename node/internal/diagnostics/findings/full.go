@@ -69,7 +69,7 @@ func (m *Shortage) effects() string {
 }
 
 func (m *Shortage) remedy() string {
-	action := fmt.Sprintf("give each node %d MiB of memory, which --max-memory auto uses without a restart", m.AdvisedBytes>>20)
+	action := fmt.Sprintf("give each node %d MiB of memory, and raise --max-memory to that unless it is auto, which needs no restart", m.AdvisedBytes>>20)
 	if m.AdvisedBuckets == 0 {
 		return action
 	}

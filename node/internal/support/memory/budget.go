@@ -146,7 +146,9 @@ func (b *Budget) judge(sizes Sizes, threshold int64, now time.Time) int64 {
 
 	r := b.charge(tables, perByte, backlog, sizes.IsStarting)
 	closed := r.closed()
-	b.usage.Store(r.usage(closed, load, perByte, threshold))
+	usage := r.usage(closed, load, perByte, threshold)
+	usage.Kept = sizes.Kept
+	b.usage.Store(usage)
 	if load >= 1 || len(closed) > 0 {
 		b.fullAt = now
 	}

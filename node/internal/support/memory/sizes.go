@@ -50,6 +50,7 @@ type Sizes struct {
 	Later  int64 // what the tables can need in addition without a new key: after a restore, or once sliding windows are busy
 
 	Besides map[Table]int64 // each table's part of Saved and Later
+	Kept    map[Table]int64 // how many buckets of one window a limit keeps at any max_buckets
 
 	IsStarting bool // the tables grow because stored data is loaded
 

@@ -18,7 +18,10 @@ type Usage struct {
 	Largest []Table // up to three tables, the largest first
 
 	// Keep is the part of Grown with which the reserve would be free again, but at least a tenth.
+	// It is 1 if the node would still be full with that.
 	Keep float64
+	// Kept is Sizes.Kept.
+	Kept map[Table]int64
 	// AdvisedBytes is a memory limit that leaves the data room to grow.
 	AdvisedBytes int64
 }
@@ -38,7 +41,11 @@ func (r *reserve) usage(closed map[Table]bool, load, perByte float64, threshold 
 	u := &Usage{Load: load}
 	if tables := r.bySize(); len(tables) > 0 {
 		u.Grown, u.Largest = r.grownMost(closed), tables[:min(3, len(tables))]
-		u.Keep = max(leastKept, 1-(load-reserveStart)/(r.sizes[u.Grown]*perByte))
+		own := r.sizes[u.Grown] * perByte
+		u.Keep = max(leastKept, 1-(load-reserveStart)/own)
+		if load-(1-u.Keep)*own >= 1 {
+			u.Keep = 1
+		}
 	}
 	advised := programBytes + load*float64(threshold)*advisedGrowth/reserveStart/thresholdPart
 	u.AdvisedBytes = int64(math.Ceil(advised/advisedUnit)) * advisedUnit

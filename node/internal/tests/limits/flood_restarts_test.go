@@ -221,6 +221,78 @@ func TestOnlyTheMajorityComesDownToMaxBuckets(t *testing.T) {
 	})
 }
 
+// Usage that one node has evicted or never seen reaches it, also if nothing there can make room.
+func TestUsageFromPeersLoadsAboveMaxBuckets(t *testing.T) {
+	seeds.SkipSlow(t)
+	for _, isCut := range []bool{true, false} {
+		harness.Story(t, 3, fmt.Sprintf(crawledLimits, unbounded), func(net *memnet.Network, nodes []*harness.Operator) {
+			for i := range 200 {
+				nodes[2].MustTake("crawled", fmt.Sprint("key-", i), 1)
+			}
+			time.Sleep(5 * time.Second)
+			harness.Partition(net, isCut, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
+			time.Sleep(10 * time.Second)
+			nodes[0].Reload(2, fmt.Sprintf(crawledLimits, 50))
+			time.Sleep(settled)
+			var kept []string
+			private.Of(nodes[2].Limiter).Store().Keys(nodes[2].Find("crawled"), 0, func(key string) bool {
+				kept = append(kept, strings.Clone(key))
+				return true
+			})
+			for _, key := range kept {
+				nodes[2].MustTake("crawled", key, 40)
+			}
+			harness.Partition(net, false, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
+			time.Sleep(settled)
+			for _, o := range nodes {
+				for _, key := range kept {
+					wantOwn(o, "crawled", key, 59)
+				}
+				if has := keysOf(o, "crawled"); has != len(kept) || has < 50 {
+					o.T.Errorf("%s has %d keys, of which %d may not be evicted", o.Config.Node, has, len(kept))
+				}
+			}
+		})
+	}
+}
+
+func TestALowerMaxBucketsSparesOpenReservations(t *testing.T) {
+	harness.Story(t, 1, fmt.Sprintf(crawledLimits, unbounded), func(_ *memnet.Network, nodes []*harness.Operator) {
+		o := nodes[0]
+		var ids []string
+		for i := range 100 {
+			o.MustTake("crawled", junk(i), 1)
+			_, reserved, _ := strings.Cut(o.Want(fmt.Sprint("POST /v1/reserve/crawled/key-", i, "?cost=1&ttl=10m"), "^200"), "{")
+			ids = append(ids, fixture.IDOf(reserved))
+		}
+		o.Reload(2, fmt.Sprintf(crawledLimits, 10))
+		time.Sleep(settled)
+		for i, id := range ids {
+			o.OK("POST /v1/settle/" + id + "?used=50")
+			wantOwn(o, "crawled", fmt.Sprint("key-", i), 50)
+		}
+		if has := keysOf(o, "crawled"); has != len(ids) {
+			o.T.Errorf("the limit has %d keys", has)
+		}
+	})
+}
+
+func TestCustomersWhoCannotBeEvictedNeedMemory(t *testing.T) {
+	for _, name := range []string{"daily", "sliding"} {
+		withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
+			o := nodes[0]
+			growUntilWarned(o, name, 2)
+			for range 2 {
+				if status := o.Want("GET /v1/cluster", `"memory_filling".*give each node`); strings.Contains(status, "its max_buckets") {
+					o.T.Error(status)
+				}
+				o.Reload(2, strings.Replace(memoryLimits, "name: "+name+",", "name: "+name+", max_buckets: 1000,", 1))
+				time.Sleep(settled)
+			}
+		})
+	}
+}
+
 func TestUnusedBucketsGoFirstAndThePreviousWindowComesDownToo(t *testing.T) {
 	const limits = "limits: [{name: daily, key: org, capacity: 9, window: day, max_buckets: %d}]\n"
 	harness.Story(t, 1, fmt.Sprintf(limits, unbounded), func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -247,15 +319,22 @@ func TestUnusedBucketsGoFirstAndThePreviousWindowComesDownToo(t *testing.T) {
 	})
 }
 
+func growUntilWarned(o *harness.Operator, name string, cost int64) {
+	for i := 0; !strings.Contains(o.Server().Page(), "\nopenclaw_memory_advised_bytes"); i += 200 {
+		if i > floodKeys {
+			o.T.Fatal("there is no warning")
+		}
+		for j := range 200 {
+			o.MustTake(name, junk(i+j), cost)
+		}
+		time.Sleep(time.Second)
+	}
+}
+
 func TestAWarningComesBeforeALimitClosesAndItsRemedyEndsIt(t *testing.T) {
 	withMemory(t, []int64{smallMemory}, func(nodes []*harness.Operator) {
 		o := nodes[0]
-		for i := 0; !strings.Contains(o.Server().Page(), "\nopenclaw_memory_advised_bytes"); i += 200 {
-			for j := range 200 {
-				o.MustTake("daily", junk(i+j), 1)
-			}
-			time.Sleep(time.Second)
-		}
+		growUntilWarned(o, "daily", 1)
 		wantShortage(o, false)
 		var advised int
 		_, action, _ := strings.Cut(o.Want("GET /v1/cluster", `"memory_filling".*limit daily.*give each node 96 MiB`), "set its max_buckets to ")
