@@ -217,6 +217,12 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	for _, c := range append(withSubcommands(overview()), ctl.Program()) {
 		c.PrintHelp(allHelp)
 	}
+	script, err := os.ReadFile("internal/setup/deploy.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	help, _, _ := strings.Cut(string(script), "\nset ")
+	allHelp.WriteString(help)
 	for _, flag := range regexp.MustCompile(`--[a-z][a-z-]*|OPENCLAW_[A-Z_]+`).FindAllString(allHelp.String(), -1) {
 		known[flag] = true
 	}
