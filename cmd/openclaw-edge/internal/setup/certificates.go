@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"net"
@@ -47,6 +48,11 @@ func (g *generator) certificates() error {
 		}
 		if err := g.checkTrust(t, n, cert); err != nil {
 			return err
+		}
+		for _, ca := range t.all {
+			if text := base64.StdEncoding.EncodeToString(ca.Raw); cert.CheckSignatureFrom(ca) == nil {
+				g.issuers[n.Host] = text[len(text)-48:]
+			}
 		}
 		if g.expires.IsZero() || cert.NotAfter.Before(g.expires) {
 			g.expires = cert.NotAfter

@@ -30,9 +30,9 @@ apply() {
 	echo "== $1"
 	staging=${4-/etc/openclaw-edge}/.new
 	case $1 in *:*) address="[$1]" ;; *) address=$1 ;; esac
-	rsync -cL ${5-} ${sudo:+"--rsync-path=sudo rsync"} "./${3-$1}"/* "$user@$address:$staging/" </dev/null &&
-		remote "$1" sh "$staging/install.sh" "$2" $override ||
-		fail "stopped at $1. Correct that, and run it again. To go on without that machine, add --skip $1"
+	rsync -cL ${5-} ${sudo:+"--rsync-path=sudo rsync"} "./${3-$1}"/* "$user@$address:$staging/" </dev/null ||
+		fail "cannot copy to $1. Correct that, and run it again. To go on without that machine, add --skip $1"
+	remote "$1" sh "$staging/install.sh" "$2" $override || fail "stopped at $1. Correct that, and run it again"
 }
 without() { for host in $2; do has "$1" "$host" || echo "$host"; done; }
 checksum() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }

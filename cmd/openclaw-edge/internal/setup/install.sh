@@ -18,6 +18,7 @@ outdated=@OUTDATED@
 conflicts=@CONFLICTS@ # files with other edits than the other nodes' copies
 read_once=@READ_ONCE@ # files that a node reads only when it starts
 remaining=@REMAINING@ # the names of the cluster's nodes, if this one was removed
+issuer=@ISSUER@ # the end of the CA that has signed edge.pem
 revision=init.revision
 
 say() { echo "$(uname -n): $1"; }
@@ -48,8 +49,10 @@ peers() { openclaw-edge check --peers "$1/edge.yaml" 2>/dev/null | grep '^peer '
 count() { echo "$2" | grep -c " $1 " || true; }
 # within SECONDS CONDITION
 within() {
+	end=$(($(date +%s) + $1))
 	for _ in $(seq "$1"); do
 		if "$2"; then return 0; fi
+		[ "$(date +%s)" -lt $end ] || break
 		sleep 1
 	done
 	return 1
@@ -73,7 +76,7 @@ check_origin() {
 		if is_ours "$file"; then continue; fi
 		is_ours $revision || is_ours "$marker" || is_ours gossip.key || is_ours ca.pem ||
 			refuse "the existing $etc/$file is from another directory of init. If that is lost, recover it from the running machines, as the manual describes."
-		refuse "the existing $etc/$file was edited on this machine. Merge that edit into the directory first." overwrite
+		refuse "the existing $etc/$file was edited on this machine, or is older than what init has recorded. Merge any edit into the directory first." overwrite
 	done
 	for file in $(printf '%s\n' "$known" | cut -d' ' -f2- | uniq); do # for commands that copy only some files
 		if [ -f "$file" ] || [ ! -f "$etc/$file" ] || [ "$file" = $revision ]; then continue; fi
@@ -98,12 +101,31 @@ check_keys() {
 
 # init has judged the step from the previous version. This check is for a machine that has missed one.
 check_tokens() {
+	[ -e "$etc/environment" ] || return 0
 	previous=$(printf '%s\n' "$outdated" | grep ' environment$' | tail -n 1)
 	[ "$previous" != "$(version "$etc" environment)" ] || return 0
 	for variable in OPENCLAW_API_TOKEN OPENCLAW_READ_TOKEN OPENCLAW_ADMIN_TOKEN; do
 		old=$(tokens "$etc" $variable) || continue
 		has "$(tokens . $variable)" "$old" || refuse "this node would reject all callers that have its $variable. Deploy $variable=OLD,NEW first."
 	done
+}
+
+# Callers get a new CA together with the machines. If a peer has this revision, they have it already.
+check_issuer() {
+	has "$changes" edge.pem && [ "$issuer" ] && [ -e "$etc/ca.pem" ] || return 0
+	tr -d ' \r\n\0' <"$etc/ca.pem" | grep -qF "$issuer" ||
+		openclaw-edge status 2>/dev/null | grep -q "revision $(cut -d' ' -f2 "$revision" 2>/dev/null) of" ||
+		refuse "edge.pem is from a CA that was never deployed here. Callers would reject it, unless you have given them the new ca.pem."
+}
+
+# has_unread_file reports whether someone else has changed a file since the node has read it.
+has_unread_file() {
+	started=$(TZ=UTC systemctl show --property=ExecMainStartTimestamp --value openclaw-edge 2>/dev/null) && [ "$started" ] || return 1
+	started=$(date -d "$started" +%s 2>/dev/null) || return 1
+	for file in $read_once; do
+		if [ -e "$etc/$file" ] && [ "$(stat -c %Z "$etc/$file")" -gt "$started" ]; then return 0; fi
+	done
+	return 1
 }
 
 # A node is dispensable if a voter is to spare and none is still starting, or if it is outside any majority.
@@ -155,7 +177,7 @@ restart() {
 	until why=$(openclaw-edge health ${was_ready:+--ready} 2>&1); do
 		systemctl is-active openclaw-edge >/dev/null || return 1
 		waited=$((waited + 1))
-		[ $((waited % 10)) != 0 ] || say "waiting until the node is ready: $why"
+		[ $((waited % 10)) != 0 ] || say "waiting until the node is ready; you can interrupt this, and deploy again: $why"
 		sleep 1
 	done
 }
@@ -172,7 +194,8 @@ roll_back() {
 apply_to_running() {
 	if is_ready; then was_ready=yes; fi
 	check_tokens
-	if has "$changes" "$read_once" || has "$(ls "$kept" 2>/dev/null)" "$read_once"; then action=restart; fi
+	check_issuer
+	if has "$changes" "$read_once" || has "$(ls "$kept" 2>/dev/null)" "$read_once" || has_unread_file; then action=restart; fi
 	if [ -e "$etc/.restart" ] && [ ! -s "$etc/.restart" ]; then action=restart; fi # from an earlier release
 	if [ "$action" = restart ]; then
 		check_majority
@@ -210,20 +233,24 @@ apply_to_stopped() {
 	esac
 }
 
-# A removed node only learns the remaining ones and their number, so that it hands its vote over.
+# A removed node only learns the remaining ones and their number. It must run to hand over its vote
+# and its data, which may be on no other disk. .removed records that it has done so.
 remove() {
+	[ "$running" ] || { [ -e "$etc/$marker" ] && [ ! -e "$etc/.removed" ]; } || return 0
+	if has "$changes" edge.yaml; then install_files $(echo "$changes" | grep -vxE 'environment|gossip.key'); fi
+	outcome="the node was not stopped"
 	if [ "$running" ]; then
-		if has "$changes" edge.yaml; then install_files $(echo "$changes" | grep -vxE 'environment|gossip.key'); fi
 		openclaw-edge reload >/dev/null || say "warning: the node rejects the installed files" >&2
+	elif [ "$override" != force ]; then
+		say "starting the removed node, so that it hands over its data"
+		systemctl start openclaw-edge && within 10 is_running || refuse "it does not start, and its disk may have the only copy of some usage."
 	fi
 	[ "$action" = stop ] || return 0
-	outcome="the node was not stopped"
-	if [ "$running" ] && [ "$override" != force ] && ! within 5 is_handed_over; then
+	if [ "$override" != force ] && ! within 5 is_handed_over; then
 		say "waiting until $lacking is a ready voter that has this node's data"
 		within 55 is_handed_over || refuse "$lacking is not a ready voter that has this node's data. See openclaw-edge status on both machines, and deploy again."
 	fi
-	systemctl disable --now openclaw-edge
-	say "stopped"
+	touch "$etc/.removed"
 }
 
 action=${1-} override=${2-} running= was_ready= outcome="nothing was installed"
@@ -241,8 +268,12 @@ alerts) group=prometheus marker=secrets/openclaw_admin_token ;;
 esac
 case $override in '' | overwrite | force) ;; *) fail "only overwrite or force can follow the action" ;; esac
 [ "$action" != stop ] || [ "$remaining" ] || fail "this node belongs to the cluster; first pass --remove to openclaw-edge init"
+if [ "$remaining" ] && [ -e "$etc/$marker" ] && has "$remaining" "$(tokens "$etc" OPENCLAW_NODE)"; then
+	say "this machine now runs a remaining node, so it stays as it is"
+	exit
+fi
 changes=$(list_changes)
-if [ "$action" != alerts ] && [ -e "$etc/$marker" ]; then
+if [ "$action" != alerts ] && { [ -e "$etc/$marker" ] || [ -e "$etc/$revision" ]; }; then
 	[ "$(systemctl is-active openclaw-edge)" != active ] || within 10 is_running ||
 		refuse "the node runs, but does not respond to openclaw-edge health."
 	if is_running; then running=yes; fi
@@ -251,15 +282,20 @@ check_origin
 
 if [ "$action" = alerts ]; then
 	install_files $changes
-	systemctl reload prometheus prometheus-alertmanager
+	systemctl reload prometheus prometheus-alertmanager || systemctl restart prometheus prometheus-alertmanager
 elif [ "$remaining" ]; then
 	remove
+	if [ "$action" = stop ]; then
+		systemctl disable --now openclaw-edge
+		say "stopped"
+	fi
 elif [ "$action" != start ] && [ ! -e "$etc/$marker" ]; then
 	say "nothing was installed, because this node has not started yet. Run deploy.sh."
 else
 	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
 	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
 	check_keys
+	rm -f "$etc/.removed"
 	if [ "$running" ]; then apply_to_running; else apply_to_stopped; fi
 	[ "$action" != start ] || systemctl enable --now openclaw-edge
 fi

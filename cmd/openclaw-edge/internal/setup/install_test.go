@@ -18,9 +18,9 @@ import (
 var machinePrograms = map[string]string{
 	"chgrp": "",
 	"sleep": "",
-	"systemctl": `case $1 in is-active | reset-failed) exit;; enable) [ ! -e $MACHINE/running ] || exit 0;; esac
+	"systemctl": `case $1 in is-active | reset-failed) exit;; show) exec cat $MACHINE/started;; enable) [ ! -e $MACHINE/running ] || exit 0;; esac
 		echo "$1" >>$MACHINE/log; rm -f $MACHINE/running
-		case $1 in enable | restart) ! grep -q broken $MACHINE/etc/environment $MACHINE/etc/edge.yaml && cp $MACHINE/etc/edge.yaml $MACHINE/running;; esac`,
+		case $1 in enable | start | restart) ! grep -q broken $MACHINE/etc/environment $MACHINE/etc/edge.yaml && cp $MACHINE/etc/edge.yaml $MACHINE/running;; esac`,
 	"openclaw-edge": `case $1 in
 		health) test -e $MACHINE/running;;
 		check) if [ $2 = --peers ]; then cat $MACHINE/peers-$(case $3 in .*) echo new;; *) echo old;; esac); else ! grep -q unknown "$2"; fi;;
@@ -143,6 +143,10 @@ func TestTheMachineChoosesBetweenReloadAndRestart(t *testing.T) {
 		}
 	}
 	m.follow(only("edge.pem", "restart"), "", "", "restart")
+	m.write("started", "Mon 2001-01-01 00:00:00 UTC") // before the files were written
+	m.follow(all, "", "", "restart")
+	m.write("started", "Thu 2099-01-01 00:00:00 UTC")
+	m.follow(all, "", "", "reload")
 }
 
 func TestAnEditOnTheMachineIsNotLost(t *testing.T) {
@@ -202,6 +206,16 @@ func TestAMachineThatHasMissedAStepNeedsItsPeersConsent(t *testing.T) {
 	m.follow(all, "", "", "reload")
 }
 
+func TestACertificateWaitsForItsCA(t *testing.T) {
+	m, all := started(t)
+	run(t, Options{NewCA: true})
+	run(t, Options{Renew: true})
+	m.write("status", "revision 2 of init's directory runs on b")
+	m.follow(all, "overwrite", "never deployed", "")
+	m.write("status", "revision 3 of init's directory runs on b")
+	m.follow(all, "", "", "reload")
+}
+
 func TestATokenCannotSkipItsFirstStep(t *testing.T) {
 	m, _ := started(t)
 	old := token(tree(t)[clientFile], apiTokenEnv)
@@ -250,6 +264,9 @@ func TestARolloutStopsBeforeItCostsTheMajority(t *testing.T) {
 		m.write("members", members)
 		m.follow(report, "overwrite", "could cost the majority", "")
 	}
+	must(t, os.Remove(m.root+"/etc/environment"))
+	m.follow(report, "", "could cost the majority", "")
+	m.write("etc/environment", good["a/environment"])
 	m.write("members", threeOfThree)
 	m.write("status", `{"findings": [{"id": "not_ready"}]}`)
 	m.follow(report, "", "could cost the majority", "")
@@ -297,6 +314,13 @@ func TestARemovedNodeStopsOnlyOnceTheOthersHaveItsData(t *testing.T) {
 	m.write("status", `{"id": "revision_differs", "reported_by": ["b"]}`)
 	m.follow(report, "", "", "reload disable")
 	contains(t, m.read("etc/edge.yaml"), "voters: 2")
+	m.follow(report, "", "", "disable")
+
+	must(t, os.Remove(m.root+"/etc/.removed")) // it had crashed instead
+	m.write("members", b)
+	m.follow(report, "", "not stopped, because c is", "start")
+	m.write("etc/environment", tree(t)["b/environment"]) // the machine has got another name
+	m.follow(report, "force", "", "")
 
 	must(t, os.RemoveAll("prod/a"))
 	if text := run(t, Options{}).Text; strings.Contains(text, "root@a") {
@@ -332,6 +356,8 @@ func TestDeployRejectsTyposAndEditsThatInitHasNotSeen(t *testing.T) {
 	contains(t, run(t, Options{Monitor: "m"}).Text, "alerts to m.", "This replaces")
 	run(t, Options{})
 	contains(t, deploy(""), "root@m sh /etc/prometheus/.new/install.sh alerts\n")
+	put(t, "monitoring/prometheus.yml", "bogus: [")
+	contains(t, deploy(""), "prometheus.yml has changed")
 	edit(t, "b/edge.yaml", "version: 1", "version: 2")
 	contains(t, deploy(""), "b/edge.yaml has changed")
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	_ "embed"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 )
@@ -46,7 +45,11 @@ func (g *generator) lastRevision() (last revision) {
 func (g *generator) revise() error {
 	last := g.lastRevision()
 	g.ID = cmp.Or(g.ID, last.directory, fmt.Sprintf("%.8x", random()))
-	next := revision{g.ID, last.number, digest(g.digests(revisionFile))[:8]}
+	var files []string
+	for _, n := range g.Nodes {
+		files = append(files, slices.DeleteFunc(nodeFiles(n, g.Config), func(name string) bool { return name == n.file(revisionFile) })...)
+	}
+	next := revision{g.ID, last.number, digest(strings.Join(g.digests(files), "\n"))[:8]}
 	if next != last {
 		next.number++
 	}
@@ -56,17 +59,14 @@ func (g *generator) revise() error {
 	return nil
 }
 
-// digests lists the nodes' files, except those with one name.
-func (g *generator) digests(except string, more ...string) string {
-	var lines []string
-	for _, n := range g.Nodes {
-		for _, name := range append(nodeFiles(n, g.Config), more...) {
-			if text, exists := g.dir.read(n.file(path.Base(name))); exists && path.Base(name) != except {
-				lines = append(lines, digest(text)+" "+n.file(path.Base(name)))
-			}
+// digests returns a line for each of the files that exist.
+func (g *generator) digests(names []string) (lines []string) {
+	for _, name := range names {
+		if text, exists := g.dir.read(name); exists {
+			lines = append(lines, digest(text)+" "+name)
 		}
 	}
-	return strings.Join(lines, "\n")
+	return lines
 }
 
 // awaitsStop reports whether deploy.sh has yet to stop a removed node. Deleting its directory says
@@ -87,8 +87,15 @@ func (g *generator) scripts() error {
 	g.Removed = slices.DeleteFunc(slices.Concat(g.before.Removed, without(g.before.Nodes, g.Nodes)), func(n node) bool {
 		return indexOf(g.Nodes, n.Host) >= 0 || !g.awaitsStop(n)
 	})
+	var files []string // deploy.sh refuses an edit of these that init has not validated
+	for _, n := range g.Nodes {
+		files = append(append(files, nodeFiles(n, g.Config)...), n.file(installFile))
+	}
+	if g.Monitor != "" {
+		files = append(files, g.monitoringFiles()...)
+	}
 	g.dir.write(deployFile, fill(deployScript, map[string][]string{
-		"NODES": hosts(g.Nodes), "REMOVED": hosts(g.Removed), "MONITOR": {g.Monitor}, "DIGESTS": {g.digests("", installFile)},
+		"NODES": hosts(g.Nodes), "REMOVED": hosts(g.Removed), "MONITOR": {g.Monitor}, "DIGESTS": g.digests(files),
 	}), 0o700)
 	return nil
 }
@@ -96,6 +103,7 @@ func (g *generator) scripts() error {
 func (g *generator) writeInstall(machine string, names []string, isRemoved bool) {
 	lists := map[string][]string{"ID": {g.ID}, "KNOWN": nil, "OUTDATED": nil, "CONFLICTS": nil, "READ_ONCE": {environmentFile}, "REMAINING": nil}
 	add := func(list, line string) { lists[list] = append(lists[list], line) }
+	add("ISSUER", g.issuers[machine])
 	settings := filesIn(g.Config)
 	for _, name := range names {
 		local := strings.TrimPrefix(name, machine+"/")

@@ -102,10 +102,11 @@ type generator struct {
 	dir     *directory
 	now     time.Time
 
-	isAdopted  bool            // the directory had files, but no history
-	expires    time.Time       // of the certificate that expires first
-	conflicts  map[string]bool // edited copies that differ from each other, and are not deployed
-	forCallers []string        // the files that applications need again
+	isAdopted  bool              // the directory had files, but no history
+	expires    time.Time         // of the certificate that expires first
+	conflicts  map[string]bool   // edited copies that differ from each other, and are not deployed
+	issuers    map[string]string // by host, the end of the base64 of the CA that has signed its certificate
+	forCallers []string          // the files that applications need again
 	warnings   []string
 }
 
@@ -130,7 +131,7 @@ func plan(o Options, now time.Time) (*generator, error) {
 	if o.Renew && changesCA || o.NewCA && o.RetireCA {
 		return nil, errors.New("--new-ca, --renew and --retire-ca are three steps; pass one, and deploy it before the next")
 	}
-	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}}
+	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}, issuers: map[string]string{}}
 	steps := []func() error{
 		g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates,
 		g.namedFiles, g.monitoring, g.checkMonitoring, g.revise, g.scripts,
