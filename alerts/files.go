@@ -8,5 +8,6 @@ import (
 //go:embed rules alertmanager grafana/openclaw-edge.json
 var shipped embed.FS
 
-// Files returns the rules, the Alertmanager configuration and the dashboard, under their paths in this directory.
+// Files returns the rules, the Alertmanager configuration and the dashboard, under their paths in
+// this directory.
 func Files() fs.FS { return shipped }

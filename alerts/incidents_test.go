@@ -55,7 +55,8 @@ type group struct {
 	Alerts   []alert
 }
 
-// route returns the groups of each moment. Alertmanager has no virtual time, so it gets all moments at once, as different jobs.
+// route returns the groups of each moment. Alertmanager has no virtual time, so it gets all moments
+// at once, as different jobs.
 func route(t *testing.T, firing [][]alert) [][]group {
 	var posted []alert
 	for i, alerts := range firing {
@@ -69,7 +70,8 @@ func route(t *testing.T, firing [][]alert) [][]group {
 	if len(posted) == 0 {
 		return byMoment
 	}
-	// Alerts are processed in order, so all are grouped and inhibited once the second of these two inhibits the first.
+	// Alerts are processed in order, so all are grouped and inhibited once the second of these two
+	// inhibits the first.
 	for _, name := range []string{"OpenClawNodeDown", "OpenClawAbsent"} {
 		posted = append(posted, alert{Labels: labels{"alertname": name, "job": "last"}})
 	}
@@ -99,7 +101,8 @@ func route(t *testing.T, firing [][]alert) [][]group {
 	return byMoment
 }
 
-// notification is a group from its first alert until it has none. For the receiver page, that is an incident.
+// notification is a group from its first alert until it has none. For the receiver page, that is an
+// incident.
 type notification struct {
 	receiver           string
 	began, sent, ended time.Duration // since the fault began; ended is 0 while it is open
@@ -139,8 +142,8 @@ func groupWait(t *testing.T, g group) time.Duration {
 	return duration(t, ours.Wait)
 }
 
-// notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two alerts.
-// extraWait is added to the group_wait of the route that groups a cause with its symptoms.
+// notifications follows the groups over time. Unlike Alertmanager, it bridges no gap between two
+// alerts. extraWait is added to the group_wait of the route that groups a cause with its symptoms.
 func notifications(t *testing.T, firing [][]alert, extraWait time.Duration) (all []*notification) {
 	open, known := map[string]*notification{}, map[string][]alert{}
 	for i, groups := range route(t, firing) {

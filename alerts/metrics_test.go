@@ -24,7 +24,8 @@ type family struct {
 	labels           []string // sorted
 }
 
-// metricSections lists the sections of the metrics reference in order. A family belongs to the first section that lists a prefix of its name.
+// metricSections lists the sections of the metrics reference in order. A family belongs to the
+// first section that lists a prefix of its name.
 var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_ denials_", ""},
 	{"Reservations", "reservations_ idempotency_", ""},
@@ -45,7 +46,8 @@ var metricSections = []struct{ title, prefixes, intro string }{
 		"A node that does not respond has no series for readiness, group or disagreement."},
 }
 
-// labelValues explains the labels that have a fixed set of values, by family and label. TestDrill checks it against running nodes.
+// labelValues explains the labels that have a fixed set of values, by family and label. TestDrill
+// checks it against running nodes.
 var labelValues = map[string]string{
 	"token_bucket_takes_total result":   "`allowed`; `rejected` (denied); `backup` (allowed by a backup bucket); `overflow` (allowed by a shared overflow bucket); `shadow` (would have been denied, but the limit is in shadow mode)",
 	"denials_total reason":              "`rate_limited`; `blocked`; `exceeds_capacity`; `undecided`; `no_key` (see [the reasons](../operations/troubleshooting.md#find-out-who-is-denied))",
@@ -186,8 +188,8 @@ func renderMetrics(t *testing.T) string {
 	return page.String()
 }
 
-// declaredFamilies reads the declarations from the source code, because a scrape lacks the families that need a
-// particular configuration or a first event.
+// declaredFamilies reads the declarations from the source code, because a scrape lacks the families
+// that need a particular configuration or a first event.
 func declaredFamilies(t *testing.T) map[string]family {
 	t.Helper()
 	families := map[string]family{}
@@ -213,7 +215,8 @@ func declaredFamilies(t *testing.T) map[string]family {
 
 var metricConstructor = regexp.MustCompile(`^New(Counter|Gauge|Histogram|Summary|Untyped)(Vec|Func)?$`)
 
-// familiesInFile finds calls of the Prometheus constructors, and of the helper desc(name, help, labels...).
+// familiesInFile finds calls of the Prometheus constructors, and of the helper desc(name, help,
+// labels...).
 func familiesInFile(t *testing.T, path string) (all []family) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
@@ -288,7 +291,8 @@ func literals(list []ast.Expr) (all []string) {
 	return all
 }
 
-// elements returns the elements of a composite literal, none for nil, and any other expression as it is.
+// elements returns the elements of a composite literal, none for nil, and any other expression as
+// it is.
 func elements(e ast.Expr) []ast.Expr {
 	if lit, ok := e.(*ast.CompositeLit); ok {
 		return lit.Elts
@@ -314,7 +318,8 @@ func fields(e ast.Expr) map[string]ast.Expr {
 	return all
 }
 
-// checkAgainstReference verifies that every family in a scrape has the type, help, labels and label values that the reference gives.
+// checkAgainstReference verifies that every family in a scrape has the type, help, labels and label
+// values that the reference gives.
 func checkAgainstReference(t *testing.T, scrape string) {
 	t.Helper()
 	families := declaredFamilies(t)

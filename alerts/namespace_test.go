@@ -23,7 +23,8 @@ func TestEveryAlertKeepsTheNamespace(t *testing.T) {
 
 var evalTime = regexp.MustCompile(`"eval_time":"(\w+)"`)
 
-// inNamespace gives the targets of each case a namespace, and expects only that all of their alerts have it.
+// inNamespace gives the targets of each case a namespace, and expects only that all of their alerts
+// have it.
 func inNamespace(t *testing.T, cases []testCase, rulesOf func(testCase) []rule) (moved []testCase) {
 	for _, c := range cases {
 		var entry map[string]any

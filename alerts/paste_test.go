@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The node has the files of init, with TLS and required tokens. Its machine has no Prometheus, and no tools but grep and curl.
+// The node has the files of init, with TLS and required tokens. Its machine has no Prometheus, and
+// no tools but grep and curl.
 func TestTheRunbookWorksOnANodeOfInit(t *testing.T) {
 	curl, grep := tier.Tool(t, "curl"), tier.Tool(t, "grep")
 	binary, dir := process.Binary(t), t.TempDir()

@@ -80,7 +80,8 @@ type nodeProcess struct {
 	api, metrics http.Handler
 }
 
-// faultyStore stands in for Redis, whose sockets do not work in virtual time. Each reconciliation lists it.
+// faultyStore stands in for Redis, whose sockets do not work in virtual time. Each reconciliation
+// lists it.
 type faultyStore struct {
 	persist.Store
 	latency atomic.Int64
@@ -178,7 +179,8 @@ func (s *stage) partition(d time.Duration) {
 	s.isPartitioned = false
 }
 
-// pass lets whole seconds pass. In each, a node that is ready gets two requests of visitors, and one of the scanner.
+// pass lets whole seconds pass. In each, a node that is ready gets two requests of visitors, and
+// one of the scanner.
 func (s *stage) pass(d time.Duration) {
 	const scanner = "203.0.113.7"
 	for range d / time.Second {
@@ -219,7 +221,8 @@ func (s *stage) visit(i int, from, path string) {
 	}
 }
 
-// scrape records /metrics of all nodes. Times count from the start of the recording, like promtool's clock.
+// scrape records /metrics of all nodes. Times count from the start of the recording, like
+// promtool's clock.
 func (s *stage) scrape() {
 	now := moment{isPartitioned: s.isPartitioned, nodes: make([]nodeMetrics, len(s.processes))}
 	for i, p := range s.processes {

@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/alerts/internal/monitoring"
 )
 
-// Rehearse starts Prometheus and Alertmanager from the PATH, on loopback, with the shipped rules and routes at a
-// higher speed, for openclaw-testnet --alerts. Prometheus finds its targets at targetsURL. nodes maps each node's
-// name to the URL of its API, and token is their operator token.
+// Rehearse starts Prometheus and Alertmanager from the PATH, on loopback, with the shipped rules
+// and routes at a higher speed, for openclaw-testnet --alerts. Prometheus finds its targets at
+// targetsURL. nodes maps each node's name to the URL of its API, and token is their operator token.
 //
 // status serves the alerts and notifications for the testnet's page. stop ends both programs.
 func Rehearse(targetsURL string, nodes map[string]string, token string) (status http.Handler, stop func() error, err error) {

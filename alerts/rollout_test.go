@@ -93,7 +93,8 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 	return all
 }
 
-// addPeers adds what a pod with gossip.voters exports about the other members. Until it is ready, it reaches none of them.
+// addPeers adds what a pod with gossip.voters exports about the other members. Until it is ready,
+// it reaches none of them.
 func (r rollout) addPeers(metrics map[string]int, p pod, now int) {
 	const unreachable = `openclaw_cluster_members{state="unreachable",`
 	if now < p.start+podStartup {
@@ -120,8 +121,8 @@ func (r rollout) addPeers(metrics map[string]int, p pod, now int) {
 	}
 }
 
-// series returns the time series for promtool to test the rules on. They have no staleness markers (the samples that end a series), because Prometheus
-// writes those late for a removed target.
+// series returns the time series for promtool to test the rules on. They have no staleness markers
+// (the samples that end a series), because Prometheus writes those late for a removed target.
 func (r rollout) series() (all []map[string]string) {
 	for i, p := range r.pods() {
 		values := map[string][]string{}

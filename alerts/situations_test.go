@@ -78,7 +78,8 @@ var situations = map[string]situation{
 			}
 			s.pass(4 * minute)
 		},
-		// Prometheus 3 leaves the first sample out of a range, so it needs one more evaluation in the second partition.
+		// Prometheus 3 leaves the first sample out of a range, so it needs one more evaluation in
+		// the second partition.
 		incidents: partitionPages(150*time.Second, 6*minute+15*time.Second, majorityLost), resolves: true,
 	},
 	"a region is cut off again for a moment": {
@@ -230,8 +231,8 @@ var situations = map[string]situation{
 	},
 }
 
-// Each situation is recorded once, and scraped in all variants, or in one for each view below the full tier and on other seeds.
-// The seed chooses the phases of the scrapes, and the one that is missed.
+// Each situation is recorded once, and scraped in all variants, or in one for each view below the
+// full tier and on other seeds. The seed chooses the phases of the scrapes, and the one that is missed.
 func TestRecordedSituations(t *testing.T) {
 	tier.Tool(t, "promtool")
 	seed := seeds.List(t, 1)[0]

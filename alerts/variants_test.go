@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// This file derives from a recording what one Prometheus would scrape, and lets promtool evaluate the rules on that.
+// This file derives from a recording what one Prometheus would scrape, and lets promtool evaluate
+// the rules on that.
 
 // view is which nodes Prometheus reaches during a partition.
 type view string
@@ -73,7 +74,8 @@ func (v variant) scrape(m *moment, node int, isMissed bool, used map[string]bool
 	return samples
 }
 
-// series returns promtool's input, in steps of 5 s. Each target has its own phase, and no scrape coincides with an evaluation.
+// series returns promtool's input, in steps of 5 s. Each target has its own phase, and no scrape
+// coincides with an evaluation.
 func (v variant) series(moments []moment, random *rand.Rand, used map[string]bool) (all []labels) {
 	values := map[string][]string{}
 	step, missedNode := int(v.interval/recordEvery), random.IntN(len(moments[0].nodes))
@@ -120,7 +122,8 @@ func parseLabels(text string) labels {
 	return all
 }
 
-// evaluate returns the alerts that fire at each moment, without the watchdog. promtool prints them because it is told to expect none.
+// evaluate returns the alerts that fire at each moment, without the watchdog. promtool prints them
+// because it is told to expect none.
 func (v variant) evaluate(t *testing.T, s *situation, moments []moment, random *rand.Rand) [][]alert {
 	used := map[string]bool{}
 	var checks []labels

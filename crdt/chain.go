@@ -22,8 +22,9 @@ func (e *chainError) Error() string {
 	return fmt.Sprintf("limit %q: then: %s", e.limit, e.reason)
 }
 
-// InvalidChain returns the parts of the error, so that the config reader can report a line number. If group is set, the mistake is at the limit's
-// entry in that group. Otherwise it is at the limit's `then` setting.
+// InvalidChain returns the parts of the error, so that the config reader can report a line number.
+// If group is set, the mistake is at the limit's entry in that group. Otherwise it is at the
+// limit's `then` setting.
 func (e *chainError) InvalidChain() (limit, group, reason string) { return e.limit, e.group, e.reason }
 
 func (s *Set) validateChains() error {
@@ -52,7 +53,8 @@ func (s *Set) validateChains() error {
 	return nil
 }
 
-// addChain adds the quotas in the chain of one group member to the map reached. It returns the reason why the group is now invalid, or "".
+// addChain adds the quotas in the chain of one group member to the map reached. It returns the
+// reason why the group is now invalid, or "".
 func addChain(reached map[string]string, chain []string) string {
 	for _, name := range chain {
 		if other, twice := reached[name]; twice {
@@ -66,8 +68,8 @@ func addChain(reached map[string]string, chain []string) string {
 	return ""
 }
 
-// chainOf returns the names of the quotas in the chain that starts at d, or the reason why the chain is invalid. The caller must have checked every
-// limit with linkProblem.
+// chainOf returns the names of the quotas in the chain that starts at d, or the reason why the
+// chain is invalid. The caller must have checked every limit with linkProblem.
 func (s *Set) chainOf(d *Definition) (chain []string, reason string) {
 	chain = []string{d.Name}
 	for ; d.Then != ""; d = s.Find(d.Then) {
@@ -83,7 +85,8 @@ func (s *Set) chainOf(d *Definition) (chain []string, reason string) {
 	return chain, ""
 }
 
-// linkProblem returns the reason why d cannot be followed by the quota named in d.Then, or "" if it can.
+// linkProblem returns the reason why d cannot be followed by the quota named in d.Then, or "" if it
+// can.
 func (s *Set) linkProblem(d *Definition) string {
 	if d.Then == "" {
 		return ""

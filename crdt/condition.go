@@ -19,8 +19,9 @@ const (
 	MaxConditionText    = 256 // bytes of a host, a path pattern or a header value
 )
 
-// Condition describes HTTP requests. A request matches if it matches every field that is set, and it matches a field if it matches one of its
-// values. All lists are sorted and have no duplicates, so that equal conditions have equal encodings.
+// Condition describes HTTP requests. A request matches if it matches every field that is set, and
+// it matches a field if it matches one of its values. All lists are sorted and have no duplicates,
+// so that equal conditions have equal encodings.
 type Condition struct {
 	Methods []string          // in upper case
 	Hosts   []string          // in lower case, without a port; *.example.com stands for all subdomains
@@ -36,8 +37,9 @@ type Condition struct {
 	Networks []netip.Prefix    // the client's address must be in one of them; normalized by DisjointNetworks
 }
 
-// HeaderCondition is a requirement on one request header, query parameter or cookie. The request's value must equal one of Values or match one of
-// Expressions. If both are empty, any non-empty value matches.
+// HeaderCondition is a requirement on one request header, query parameter or cookie. The request's
+// value must equal one of Values or match one of Expressions. If both are empty, any non-empty
+// value matches.
 type HeaderCondition struct {
 	Name        string   // in lower case if it is a header
 	Values      []string // exact values
@@ -47,8 +49,9 @@ type HeaderCondition struct {
 // Conditional reports whether the limit applies only to some requests.
 func (d *Definition) Conditional() bool { return len(d.When) > 0 || len(d.Unless) > 0 }
 
-// HasExtendedKey reports whether the key comes from a query parameter or a cookie, or is lower-cased. Older nodes, which read limits only in the text
-// format (see settext.go), would count such a key differently.
+// HasExtendedKey reports whether the key comes from a query parameter or a cookie, or is
+// lower-cased. Older nodes, which read limits only in the text format (see settext.go), would count
+// such a key differently.
 func (d *Definition) HasExtendedKey() bool {
 	for part := range strings.SplitSeq(d.Key, "+") {
 		if _, place, named := strings.Cut(part, ":"); named {
@@ -118,7 +121,8 @@ func isPrintable(text string) bool {
 	return len(text) <= MaxConditionText && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// CheckClaim returns an error unless text is valid as the name of a claim. A name that starts with a slash is a JSON Pointer.
+// CheckClaim returns an error unless text is valid as the name of a claim. A name that starts with
+// a slash is a JSON Pointer.
 func CheckClaim(text string) error {
 	if CheckHeaderValue(text) != nil {
 		return fmt.Errorf("use 1 to %d bytes without control characters, such as `sub`", MaxConditionText)

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// conditionFormat is an encoding of the setting When or Unless, in msgpack. A list uses the first format that can express it:
+// conditionFormat is an encoding of the setting When or Unless, in msgpack. A list uses the first
+// format that can express it:
 //
 //	conditions: [condition…]
 //
@@ -49,10 +50,12 @@ func (c *Condition) extended() bool {
 		slices.ContainsFunc(c.Headers, func(h HeaderCondition) bool { return len(h.Expressions) > 0 })
 }
 
-// identifies reports whether the condition tests claims or networks, which only the identity format can encode.
+// identifies reports whether the condition tests claims or networks, which only the identity format
+// can encode.
 func (c *Condition) identifies() bool { return len(c.Claims)+len(c.Networks) > 0 }
 
-// encode returns the conditions in format f. It returns nil if there are no conditions, or if formatOf selects another format for them.
+// encode returns the conditions in format f. It returns nil if there are no conditions, or if
+// formatOf selects another format for them.
 func (f conditionFormat) encode(conditions []Condition) []byte {
 	if len(conditions) == 0 || formatOf(conditions) != f {
 		return nil

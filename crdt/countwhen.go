@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// CountWhen selects the requests that a limit counts, among those that it applies to. Each counts 1. Without DeniedBy and Statuses, a request counts
-// when it is allowed. The lists are sorted and have no duplicates.
+// CountWhen selects the requests that a limit counts, among those that it applies to. Each counts 1.
+// Without DeniedBy and Statuses, a request counts when it is allowed. The lists are sorted and have
+// no duplicates.
 type CountWhen struct {
 	Condition Condition // may be empty if one of the lists is not
 	DeniedBy  []string  // a request counts when its key has used up one of these limits
@@ -32,7 +33,8 @@ func CheckStatus(text string) error {
 	return nil
 }
 
-// HasStatus reports whether a response with a status counts. The class 4xx excludes 429, and the 499 that nginx logs when a client leaves.
+// HasStatus reports whether a response with a status counts. The class 4xx excludes 429, and the
+// 499 that nginx logs when a client leaves.
 func (c *CountWhen) HasStatus(status int) bool {
 	if status < 100 || status > 599 {
 		return false
@@ -79,7 +81,8 @@ func (d *Definition) checkCountWhen() error {
 //
 //	[conditions, [limit…], [status…]]
 //
-// conditions is a bin with a list of at most one condition, in the identity format of conditionformat.go.
+// conditions is a bin with a list of at most one condition, in the identity format of
+// conditionformat.go.
 func (c *CountWhen) encode() []byte {
 	if c == nil {
 		return nil

@@ -15,8 +15,9 @@ const (
 	MaxBlocked  = 200                  // length of Customer.Blocked
 )
 
-// Customer records a customer's plan and whether the customer is blocked. It is replicated as one last-writer-wins value. A customer with neither a
-// plan nor a block is kept too, because otherwise a node that has missed the change would bring the old plan back.
+// Customer records a customer's plan and whether the customer is blocked. It is replicated as one
+// last-writer-wins value. A customer with neither a plan nor a block is kept too, because otherwise
+// a node that has missed the change would bring the old plan back.
 type Customer struct {
 	Name     string // a key name and its value, such as org=acme
 	Plan     string // "" if the customer has no plan
@@ -25,8 +26,8 @@ type Customer struct {
 	Replaces Stamp  // the At of the value that this one replaced; 0 if there was none
 }
 
-// Change returns a copy of c with a new plan and block reason, written at now. The result always wins over c, even if c was written by a node whose
-// clock was ahead.
+// Change returns a copy of c with a new plan and block reason, written at now. The result always
+// wins over c, even if c was written by a node whose clock was ahead.
 func (c Customer) Change(plan, blocked string, now Stamp) Customer {
 	c.Plan, c.Blocked = plan, blocked
 	c.Replaces = c.At
@@ -34,14 +35,14 @@ func (c Customer) Change(plan, blocked string, now Stamp) Customer {
 	return c
 }
 
-// Holds reports whether c wins over o, another value of the same customer. The later value wins. Ties are broken by comparing the other fields, so
-// that all nodes agree.
+// Holds reports whether c wins over o, another value of the same customer. The later value wins.
+// Ties are broken by comparing the other fields, so that all nodes agree.
 func (c *Customer) Holds(o *Customer) bool {
 	return cmp.Or(cmp.Compare(c.At, o.At), strings.Compare(c.Plan, o.Plan), strings.Compare(c.Blocked, o.Blocked), cmp.Compare(c.Replaces, o.Replaces)) > 0
 }
 
-// Overrules reports whether c wins over o although c was written without knowledge of o. That happens when a customer is changed concurrently, for
-// example on both sides of a partition.
+// Overrules reports whether c wins over o although c was written without knowledge of o. That
+// happens when a customer is changed concurrently, for example on both sides of a partition.
 func (c *Customer) Overrules(o *Customer) bool { return c.Holds(o) && c.Replaces < o.At }
 
 // A batch of customers:
@@ -55,8 +56,8 @@ const customersFormat = 6
 // CustomerPacker builds batches of customers. The zero value is ready.
 type CustomerPacker struct{ batch wire.Packer[string, Writer] }
 
-// Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it unchanged and returns false. The first customer of a
-// batch is always added.
+// Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it
+// unchanged and returns false. The first customer of a batch is always added.
 func (p *CustomerPacker) Add(c *Customer, max int) bool {
 	return p.batch.Add(max-1, func(e *msgpack.Encoder) {
 		e.EncodeArrayLen(5)
@@ -73,7 +74,8 @@ func (p *CustomerPacker) Take(dst []byte) []byte {
 	return p.batch.Take(dst, func(e *msgpack.Encoder) { e.EncodeUint(customersFormat) })
 }
 
-// EachCustomer calls the callback for every customer in a batch. It stops at the first invalid entry and returns an error.
+// EachCustomer calls the callback for every customer in a batch. It stops at the first invalid
+// entry and returns an error.
 func EachCustomer(batch []byte, each func(Customer)) error {
 	var r wire.Unpacker[string, Writer]
 	r.Open(batch, customersFormat)

@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// Nodes whose clocks differ by minutes change one customer while their messages are lost and reordered, and must converge. A change wins over every
-// change that its node already knew, whatever the clocks say.
+// Nodes whose clocks differ by minutes change one customer while their messages are lost and
+// reordered, and must converge. A change wins over every change that its node already knew,
+// whatever the clocks say.
 func TestTheLaterChangeOfACustomerHolds(t *testing.T) {
 	seeds.Run(t, 200, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -13,7 +13,8 @@ func spent(d *Definition, n Milli) Bucket {
 	return b
 }
 
-// A mistaken charge above the capacity is refunded on two nodes at once, as happens when a client retries. The refund counts once.
+// A mistaken charge above the capacity is refunded on two nodes at once, as happens when a client
+// retries. The refund counts once.
 func TestADebtIsGivenBackOnce(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Rate: rate(t, "1/h")}
 	a := spent(d, 5000*Token)
@@ -32,7 +33,8 @@ func TestADebtIsGivenBackOnce(t *testing.T) {
 	}
 }
 
-// A bucket with the largest debt that its limit allows passes the plausibility check of peers and stores, even in a cluster that has just started.
+// A bucket with the largest debt that its limit allows passes the plausibility check of peers and
+// stores, even in a cluster that has just started.
 func TestWhatMayBeOwedIsPlausible(t *testing.T) {
 	for name, d := range map[string]*Definition{
 		"a limit that refills": {Capacity: Token, Rate: rate(t, "1")},
@@ -48,7 +50,8 @@ func TestWhatMayBeOwedIsPlausible(t *testing.T) {
 	}
 }
 
-// Two nodes move the same stored bucket to another key at different times. Its usage counts once, and it keeps refilling as before.
+// Two nodes move the same stored bucket to another key at different times. Its usage counts once,
+// and it keeps refilling as before.
 func TestAMovedBucketCountsOnce(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Rate: rate(t, "1")}
 	old := spent(d, 50*Token)

@@ -62,16 +62,18 @@ func (p *Packer) Len() int { return len(p.Append(nil)) }
 
 // Entries returns the number of entries in the batch, including the set of limits.
 //
-// Deprecated: Count the calls of [Packer.Add] that return true. [Packer.Take] appends nothing for an empty batch.
+// Deprecated: Count the calls of [Packer.Add] that return true. [Packer.Take] appends nothing for
+// an empty batch.
 func (p *Packer) Entries() int { return p.batch.Entries() }
 
-// ForgetErasure removes the records of NoteErasure and NoteRetry from a bucket that moves to another refill clock.
+// ForgetErasure removes the records of NoteErasure and NoteRetry from a bucket that moves to
+// another refill clock.
 //
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) ForgetErasure() { b.removeNotes(erasureClock, retryClock) }
 
-// RebaseSteps converts the expiry of the lockout count to another refill clock. The parameters from and to are simultaneous readings of the old and
-// the new clock.
+// RebaseSteps converts the expiry of the lockout count to another refill clock. The parameters from
+// and to are simultaneous readings of the old and the new clock.
 //
 // Deprecated: Use [Bucket.Rebase].
 func (b *Bucket) RebaseSteps(from, to Instant) { b.shiftNotes(to-from, stepClock) }

@@ -21,8 +21,8 @@ var durationUnits = map[string]time.Duration{
 
 var durationTerm = regexp.MustCompile(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) *([a-z]+) *`)
 
-// ParseDuration reads a duration such as 90s, 1h30m, 1.5h, 7d or "15 minutes". Unlike time.ParseDuration, it accepts days, weeks and
-// spelled-out units, and no sign.
+// ParseDuration reads a duration such as 90s, 1h30m, 1.5h, 7d or "15 minutes". Unlike
+// time.ParseDuration, it accepts days, weeks and spelled-out units, and no sign.
 func ParseDuration(text string) (time.Duration, error) {
 	const maxText = 64
 	sum := new(big.Rat) // nanoseconds
@@ -42,7 +42,8 @@ func ParseDuration(text string) (time.Duration, error) {
 	return 0, fmt.Errorf("invalid duration %.64q; use a number with the unit s, m, h or d, such as 15m", text)
 }
 
-// formatDuration formats a whole number of seconds in the largest unit that divides it, such as 90m or 2d.
+// formatDuration formats a whole number of seconds in the largest unit that divides it, such as 90m
+// or 2d.
 func formatDuration(d time.Duration) string {
 	for _, unit := range []string{"d", "h", "m"} {
 		if d%durationUnits[unit] == 0 {

@@ -2,9 +2,10 @@ package crdt
 
 import "time"
 
-// Erased identifies the slot that records when the bucket's customer was erased. P and N both hold the refill-clock reading of the erasure, in
-// milliseconds, so the slot does not affect the level and merges by its maximum. It keeps a node that has not yet received the erasure from merging
-// an erased copy of the bucket with a newer copy.
+// Erased identifies the slot that records when the bucket's customer was erased. P and N both hold
+// the refill-clock reading of the erasure, in milliseconds, so the slot does not affect the level
+// and merges by its maximum. It keeps a node that has not yet received the erasure from merging an
+// erased copy of the bucket with a newer copy.
 var Erased = SlotID{Serial: 1}
 
 // ErasedBefore returns the refill-clock reading before which copies of the bucket are erased, or 0.

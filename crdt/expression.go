@@ -9,7 +9,8 @@ import (
 	"unicode"
 )
 
-// Bounds of the regular expressions in conditions. The time to match one is at most proportional to its size times the length of the text.
+// Bounds of the regular expressions in conditions. The time to match one is at most proportional to
+// its size times the length of the text.
 const (
 	maxExpressionText  = 512    // bytes of source
 	maxExpressionSize  = 1000   // size of one expression, as counted by sizeOf
@@ -22,7 +23,8 @@ func CheckExpression(source string) error {
 	return err
 }
 
-// CheckExpressionTotal returns an error if one of the regular expressions in When or Unless is invalid, or if they are too large together.
+// CheckExpressionTotal returns an error if one of the regular expressions in When or Unless is
+// invalid, or if they are too large together.
 func CheckExpressionTotal(conditions []Condition) error {
 	var sources []string
 	for _, c := range conditions {
@@ -66,9 +68,10 @@ func expressionSize(source string) (int, error) {
 	return size, nil
 }
 
-// sizeOf counts the characters, classes and operators of an expression with its repetitions written out. That is about the number of its
-// compiled instructions, but does not depend on the compiler, so a stored expression stays valid. The parser limits nested repetitions to a
-// product of 1000, so the count cannot overflow.
+// sizeOf counts the characters, classes and operators of an expression with its repetitions written
+// out. That is about the number of its compiled instructions, but does not depend on the compiler,
+// so a stored expression stays valid. The parser limits nested repetitions to a product of 1000, so
+// the count cannot overflow.
 func sizeOf(re *syntax.Regexp) int {
 	size := 0
 	for _, sub := range re.Sub {

@@ -5,17 +5,22 @@ import (
 	"slices"
 )
 
-// A quota's bucket is compacted by folding: old slots are added to a total and removed, without losing concurrent changes on other nodes.
-// Its slots belong to numbered periods, and compactions alternate between two steps:
+// A quota's bucket is compacted by folding: old slots are added to a total and removed, without
+// losing concurrent changes on other nodes. Its slots belong to numbered periods, and compactions
+// alternate between two steps:
 //
-//  1. Start a period. Each writer that learns of the period stops using its slot, and opens a new one whose serial is tagged with the period.
-//  2. Fold the earlier periods, which no longer change: add their slots to foldedTakes and foldedTopUps, and remove them.
+//  1. Start a period. Each writer that learns of the period stops using its slot, and opens a new
+//     one whose serial is tagged with the period.
+//  2. Fold the earlier periods, which no longer change: add their slots to foldedTakes and
+//     foldedTopUps, and remove them.
 //
-// Join folds both copies up to the same period first. Their totals then cover the same periods and merge by their maximum, so nothing counts twice.
-// Nothing is lost either, as long as one copy has all of the periods that are folded.
+// Join folds both copies up to the same period first. Their totals then cover the same periods and
+// merge by their maximum, so nothing counts twice. Nothing is lost either, as long as one copy has
+// all of the periods that are folded.
 //
-// Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it with a copy from before the fold. Join repairs
-// what they send. The slots that they open after the first fold have no tag, and are never folded.
+// Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it
+// with a copy from before the fold. Join repairs what they send. The slots that they open after the
+// first fold have no tag, and are never folded.
 var (
 	foldSteps    = SlotID{Serial: 16} // a note (see reserved_slots.go) with the number of compaction steps so far
 	foldWitness  = SlotID{Serial: 17} // a note with the hash of period 0's oldest slot, to detect that folded slots have returned; see hasWitness
@@ -23,8 +28,9 @@ var (
 	foldedTopUps = SlotID{Serial: topUps}
 )
 
-// Once a bucket has started a compaction period (step 1 above), each new slot records its period in SlotID.Serial, so that a merge can tell whether the
-// slot has already been folded. The 32 bits of such a "tagged" serial are, from the highest:
+// Once a bucket has started a compaction period (step 1 above), each new slot records its period in
+// SlotID.Serial, so that a merge can tell whether the slot has already been folded. The 32 bits of
+// such a "tagged" serial are, from the highest:
 //
 //	1 bit     set if the slot holds top-ups
 //	2 bits    always binary 10, which marks the serial as tagged
@@ -35,23 +41,26 @@ const (
 	periodShift     = 16
 	periodMask      = 1<<13 - 1
 
-	// openPeriods is the number of periods whose slots a bucket can hold at once: the period that is about to be folded, the current period, and the next
-	// period, whose slots can arrive on their own (see Taken) before the bucket has started it.
+	// openPeriods is the number of periods whose slots a bucket can hold at once: the period that
+	// is about to be folded, the current period, and the next period, whose slots can arrive on
+	// their own (see Taken) before the bucket has started it.
 	openPeriods = 3
 )
 
 // periodOf returns these values for slots that belong to no open period.
 const alreadyFolded, neverFolded = -1, math.MaxInt64
 
-// Folds reports whether Regenerate compacts the bucket by folding its slots instead of starting a new generation. That is the case for quotas.
-// Callers must not fold a bucket while any member runs release d343fc4 or an earlier one.
+// Folds reports whether Regenerate compacts the bucket by folding its slots instead of starting a
+// new generation. That is the case for quotas. Callers must not fold a bucket while any member runs
+// release d343fc4 or an earlier one.
 func (b *Bucket) Folds() bool { return b.IsQuota() }
 
 // IsCompacted reports whether a quota's bucket has begun a fold or a second generation.
 func (b *Bucket) IsCompacted() bool { return b.Gen%Generations > 0 || b.foldStep() > 0 }
 
-// DeadSlots returns how many slots a compaction would save. That is the number of take and top-up slots that it would remove, minus one for each live
-// writer among them, because such a writer opens a new slot.
+// DeadSlots returns how many slots a compaction would save. That is the number of take and top-up
+// slots that it would remove, minus one for each live writer among them, because such a writer
+// opens a new slot.
 func (b *Bucket) DeadSlots(live []Writer) (dead int) {
 	seen := make([]bool, len(live))
 	folded := b.foldedPeriods()
@@ -87,8 +96,8 @@ func (b *Bucket) inPeriod(id SlotID) SlotID {
 	return id
 }
 
-// periodOf returns the period that a slot belongs to, or alreadyFolded or neverFolded. folded is the number of periods that the bucket has folded, and
-// relapsed is the result of hasWitness.
+// periodOf returns the period that a slot belongs to, or alreadyFolded or neverFolded. folded is
+// the number of periods that the bucket has folded, and relapsed is the result of hasWitness.
 func (id SlotID) periodOf(folded int64, relapsed bool) int64 {
 	hasTag := id.Serial&tagMask == tagged
 	ahead := (int64(id.Serial>>periodShift) - folded) & periodMask
@@ -105,8 +114,9 @@ func (id SlotID) periodOf(folded int64, relapsed bool) int64 {
 	return neverFolded
 }
 
-// mayOpen reports whether a slot that a peer has sent without the rest of its bucket may be added to b. That requires that b can determine the slot's
-// period, and that the period has certainly not been folded, because a folded slot would count twice.
+// mayOpen reports whether a slot that a peer has sent without the rest of its bucket may be added
+// to b. That requires that b can determine the slot's period, and that the period has certainly not
+// been folded, because a folded slot would count twice.
 func (b *Bucket) mayOpen(id SlotID) bool {
 	period := id.periodOf(b.foldedPeriods(), true)
 	return !b.Folds() || period > 0 || period == 0 && id.Serial&tagMask != tagged
@@ -114,14 +124,15 @@ func (b *Bucket) mayOpen(id SlotID) bool {
 
 func (id SlotID) hash() int64 { return int64(Mix(uint64(id.Writer), uint64(id.Serial))) & maxMilli }
 
-// hasWitness reports whether the slot recorded in foldWitness is in the bucket again. If so, a node of an older release has merged the already folded
-// slots of period 0 back in.
+// hasWitness reports whether the slot recorded in foldWitness is in the bucket again. If so, a node
+// of an older release has merged the already folded slots of period 0 back in.
 func (b *Bucket) hasWitness() bool {
 	witness, ok := b.Slot(foldWitness)
 	return ok && slices.ContainsFunc(b.slots, func(s Slot) bool { return s.hash() == witness.P })
 }
 
-// fold performs the next compaction step. An odd step starts a period, and an even step folds the earlier periods.
+// fold performs the next compaction step. An odd step starts a period, and an even step folds the
+// earlier periods.
 func (b *Bucket) fold() {
 	if !b.IsCompacted() {
 		b.noteAncestors(b)
@@ -134,8 +145,9 @@ func (b *Bucket) fold() {
 	*b, _ = b.atStep(step)
 }
 
-// atStep returns the bucket advanced to a compaction step, which must be at least b.foldStep(). It also drops already folded slots that a node of an
-// older release has merged back in. If nothing changes, the result shares its slots with b.
+// atStep returns the bucket advanced to a compaction step, which must be at least b.foldStep(). It
+// also drops already folded slots that a node of an older release has merged back in. If nothing
+// changes, the result shares its slots with b.
 func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
 	more := step - b.foldStep()
 	folded := b.foldedPeriods()
@@ -164,7 +176,8 @@ func (b *Bucket) addToTotal(id SlotID, p, n int64) {
 	b.Raise(id, min(p, maxMilli-s.P), min(n, maxMilli-s.N))
 }
 
-// joinCounters is PNCounter.Join for two buckets of one generation, either of which may have been folded.
+// joinCounters is PNCounter.Join for two buckets of one generation, either of which may have been
+// folded.
 func (b *Bucket) joinCounters(o *Bucket) (learnt, lacks bool) {
 	step := max(b.foldStep(), o.foldStep())
 	if step == 0 {

@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// lastGeneration returns the bucket of a lifetime quota in its last generation. One token was used in earlier generations, and one more by each node
-// process. The parameter runs is the number of those processes.
+// lastGeneration returns the bucket of a lifetime quota in its last generation. One token was used
+// in earlier generations, and one more by each node process. The parameter runs is the number of
+// those processes.
 func lastGeneration(runs int) *quotaCopy {
 	h := &quotaCopy{quota: Definition{Capacity: MaxCapacity, Window: Lifetime, Present: Present{First: Generations, Count: Generations}}, writer: 1}
 	h.charge(Token)
@@ -92,7 +93,8 @@ func TestOversizedBucketOpensWholeAndShrinks(t *testing.T) {
 	h.want(t, "compacted", (runs+1)*Token, 0)
 }
 
-// Nodes take, restart and compact at once, and any earlier message can arrive again. All messages are delivered between two sweeps.
+// Nodes take, restart and compact at once, and any earlier message can arrive again. All messages
+// are delivered between two sweeps.
 func TestFoldingIsExactUnderConcurrentChanges(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -148,7 +150,8 @@ func TestFoldKeepsChangesOfNodeThatMissedIt(t *testing.T) {
 	h.want(t, "after the partition", 8*Token, 0)
 }
 
-// A node of an older release joins all slots, including folded ones, and opens its own slot without a period tag.
+// A node of an older release joins all slots, including folded ones, and opens its own slot without
+// a period tag.
 func TestFoldedBucketPassesThroughReleasedNode(t *testing.T) {
 	h := lastGeneration(40)
 	for range 3 {

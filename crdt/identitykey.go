@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would give each address its own bucket.
+// hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would
+// give each address its own bucket.
 func (d *Definition) hasIdentityKey() bool {
 	_, places := d.KeyNames()
 	return slices.ContainsFunc(places, func(place string) bool {
@@ -14,8 +15,9 @@ func (d *Definition) hasIdentityKey() bool {
 	})
 }
 
-// claimKeyName returns the default name of a key part that comes from a claim, which is the unescaped claim name. A name that contains "=" stays
-// escaped, because callers could not write it as NAME=VALUE.
+// claimKeyName returns the default name of a key part that comes from a claim, which is the
+// unescaped claim name. A name that contains "=" stays escaped, because callers could not write it
+// as NAME=VALUE.
 func claimKeyName(escaped string) string {
 	name, err := url.PathUnescape(escaped)
 	if err != nil || strings.Contains(name, "=") {

@@ -36,8 +36,8 @@ func parseLength(text string) Interval {
 	return IntervalOf(length)
 }
 
-// IntervalOf returns the canonical Interval of a length. It returns the zero Interval unless the length is a whole number of seconds from 1s to
-// 3650d.
+// IntervalOf returns the canonical Interval of a length. It returns the zero Interval unless the
+// length is a whole number of seconds from 1s to 3650d.
 func IntervalOf(length time.Duration) Interval {
 	switch {
 	case length <= 0 || length > maxLength || length%time.Second > 0:
@@ -75,8 +75,8 @@ func (i Interval) Length() time.Duration {
 	return i.Window.Length()
 }
 
-// Short reports whether the window is shorter than a minute. Bucket generations identify a window by the minute in which it starts, so they cannot
-// represent such a window.
+// Short reports whether the window is shorter than a minute. Bucket generations identify a window
+// by the minute in which it starts, so they cannot represent such a window.
 func (i Interval) Short() bool { return i.Window == Custom && i.length < time.Minute }
 
 func (i Interval) String() string {
@@ -97,8 +97,8 @@ func (i Interval) Around(at time.Time, zone *time.Location) (start, end time.Tim
 	return i.Window.Around(at, zone)
 }
 
-// MaxCapacity returns the largest capacity of a limit with this window. A window shorter than a minute is implemented as a token bucket, so MaxRate
-// bounds its capacity.
+// MaxCapacity returns the largest capacity of a limit with this window. A window shorter than a
+// minute is implemented as a token bucket, so MaxRate bounds its capacity.
 func (i Interval) MaxCapacity() Milli {
 	if i.Short() {
 		return MaxRate * Token * Milli(i.length/time.Second)

@@ -2,8 +2,9 @@ package crdt
 
 import "time"
 
-// A lockout is stored as a separate bucket, which refills a thousandth of a token each millisecond. The key is locked out until that bucket is full
-// again. This way lockouts are replicated, stored, expired and erased like any other usage.
+// A lockout is stored as a separate bucket, which refills a thousandth of a token each millisecond.
+// The key is locked out until that bucket is full again. This way lockouts are replicated, stored,
+// expired and erased like any other usage.
 
 // MaxLockout is the longest lockout.
 const MaxLockout = 365 * day
@@ -11,8 +12,8 @@ const MaxLockout = 365 * day
 // LockRate is the refill rate of the buckets that hold lockouts.
 var LockRate = Rate{1, uint64(time.Millisecond)}
 
-// lockSlot is written by all nodes. Its N is the end of the lockout, in milliseconds of the refill clock. It merges by its maximum, so
-// lockouts that start on several nodes at once do not add up.
+// lockSlot is written by all nodes. Its N is the end of the lockout, in milliseconds of the refill
+// clock. It merges by its maximum, so lockouts that start on several nodes at once do not add up.
 var lockSlot = SlotID{Serial: 2}
 
 // Lock starts a lockout at the refill-clock reading r. d must have LockRate.
@@ -35,13 +36,15 @@ var (
 	provisionalSince = SlotID{Serial: 26} // when it began, in Unix milliseconds
 )
 
-// MarkProvisional records that the latest lockout began at a time when the key's plan may have been missing. It is for use within this module.
+// MarkProvisional records that the latest lockout began at a time when the key's plan may have been
+// missing. It is for use within this module.
 func MarkProvisional(b *Bucket, began time.Time) {
 	b.raiseTo(provisionalSlot, b.lockEnd())
 	b.raiseTo(provisionalSince, began.UnixMilli())
 }
 
-// ProvisionalSince returns the time that MarkProvisional has recorded for the latest lockout, or 0. It is for use within this module.
+// ProvisionalSince returns the time that MarkProvisional has recorded for the latest lockout, or 0.
+// It is for use within this module.
 func ProvisionalSince(b *Bucket) Stamp {
 	if b.timeOf(provisionalSlot) != b.lockEnd() {
 		return 0
@@ -49,19 +52,22 @@ func ProvisionalSince(b *Bucket) Stamp {
 	return StampAt(time.UnixMilli(b.timeOf(provisionalSince)))
 }
 
-// retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N both hold twice that
-// time, plus 1 while the client is still waiting, that is, until a request is allowed. Every change raises the value, so the slot merges by its
+// retrySlot records the latest time at which a denied client was told to retry, in milliseconds of
+// the refill clock. P and N both hold twice that time, plus 1 while the client is still waiting,
+// that is, until a request is allowed. Every change raises the value, so the slot merges by its
 // maximum. It does not affect the lockout.
 var retrySlot = SlotID{Serial: 9}
 
-// Retry returns the reading that NoteRetry has recorded, or 0. waiting is false if EndWait has been called since.
+// Retry returns the reading that NoteRetry has recorded, or 0. waiting is false if EndWait has been
+// called since.
 func (b *Bucket) Retry() (at Instant, waiting bool) {
 	s, _ := b.Slot(retrySlot)
 	return retryClock.reading(s.P), s.P%2 == 1
 }
 
-// NoteRetry records in a lockout's bucket that a client was told at reading r to retry after wait. The bucket does not expire before the retry time.
-// NoteRetry may also be called on an ordinary bucket, where delaying the expiry is its only effect.
+// NoteRetry records in a lockout's bucket that a client was told at reading r to retry after wait.
+// The bucket does not expire before the retry time. NoteRetry may also be called on an ordinary
+// bucket, where delaying the expiry is its only effect.
 func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
 	b.Advance(d, r)
 	s, _ := b.Slot(retrySlot)
@@ -70,7 +76,8 @@ func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
 	b.Touched = b.Mark
 }
 
-// EndWait records that the key was allowed a request or was reset, and reports whether a client was waiting to retry.
+// EndWait records that the key was allowed a request or was reset, and reports whether a client was
+// waiting to retry.
 func (b *Bucket) EndWait() bool {
 	_, waiting := b.Retry()
 	if waiting {
@@ -79,8 +86,9 @@ func (b *Bucket) EndWait() bool {
 	return waiting
 }
 
-// Reset clears all usage that this node knows of, or ends a lockout, and reports whether there was anything to clear. It raises Filled, which merges
-// by its maximum, so simultaneous resets count once. Top-ups are kept.
+// Reset clears all usage that this node knows of, or ends a lockout, and reports whether there was
+// anything to clear. It raises Filled, which merges by its maximum, so simultaneous resets count
+// once. Top-ups are kept.
 func (b *Bucket) Reset(d *Definition, r Instant) bool {
 	if d.Stale(b) {
 		return false

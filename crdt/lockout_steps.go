@@ -12,7 +12,8 @@ const MaxLockoutSteps = 10
 // stepMemory is how long a key's lockout count is remembered after its last lockout has ended.
 const stepMemory = day
 
-// Lockouts returns the durations of a key's first, second and further lockouts, or nil if the limit has no lockout.
+// Lockouts returns the durations of a key's first, second and further lockouts, or nil if the limit
+// has no lockout.
 func (d *Definition) Lockouts() []time.Duration {
 	if d.Lockout == 0 {
 		return nil
@@ -20,7 +21,8 @@ func (d *Definition) Lockouts() []time.Duration {
 	return append([]time.Duration{d.Lockout}, d.LockoutMore...)
 }
 
-// LockoutAfter returns the duration of a key's next lockout, given the number of its earlier lockouts. The last duration in the list repeats.
+// LockoutAfter returns the duration of a key's next lockout, given the number of its earlier
+// lockouts. The last duration in the list repeats.
 func (d *Definition) LockoutAfter(steps int) time.Duration {
 	steps = min(steps, len(d.LockoutMore))
 	if steps > 0 {
@@ -29,8 +31,8 @@ func (d *Definition) LockoutAfter(steps int) time.Duration {
 	return d.Lockout
 }
 
-// hasValidSteps reports whether LockoutMore is empty or a valid continuation of Lockout. The durations must not decrease, and each must be a whole
-// number of milliseconds up to MaxLockout.
+// hasValidSteps reports whether LockoutMore is empty or a valid continuation of Lockout. The
+// durations must not decrease, and each must be a whole number of milliseconds up to MaxLockout.
 func (d *Definition) hasValidSteps() bool {
 	if len(d.LockoutMore) == 0 {
 		return true
@@ -54,12 +56,14 @@ func decodeDurations(v []byte) (all []time.Duration) {
 	return all
 }
 
-// stepSlot counts the lockouts of a key, in the key's lockout bucket. Only limits with several lockout durations use it. P and N both hold
+// stepSlot counts the lockouts of a key, in the key's lockout bucket. Only limits with several
+// lockout durations use it. P and N both hold
 //
 //	| epoch: 26 bits | count: 4 bits | until: 32 bits |
 //
-// so the slot does not affect the lockout, and merges by its maximum. Nodes that start a lockout from the same count write the same new count, so
-// simultaneous lockouts count as one. A change that would lower the packed value increments the epoch, so that it still wins the merge.
+// so the slot does not affect the lockout, and merges by its maximum. Nodes that start a lockout
+// from the same count write the same new count, so simultaneous lockouts count as one. A change
+// that would lower the packed value increments the epoch, so that it still wins the merge.
 var stepSlot = SlotID{Serial: 15}
 
 const (
@@ -101,7 +105,8 @@ func (b *Bucket) raiseSteps(s steps, r Instant) bool {
 	return true
 }
 
-// Steps returns the key's lockout count at reading r, which is at most 15, and the time until that count is forgotten.
+// Steps returns the key's lockout count at reading r, which is at most 15, and the time until that
+// count is forgotten.
 func (b *Bucket) Steps(r Instant) (count int, left time.Duration) {
 	if s := b.steps(); s.count > 0 && r < s.until {
 		return int(s.count), time.Duration(s.until - r)
@@ -115,8 +120,9 @@ func (b *Bucket) AddStep(r Instant, length time.Duration) {
 	b.SetSteps(r, count+1, length+stepMemory)
 }
 
-// SetSteps sets the lockout count, and reports whether the bucket changed. The parameter left is how long after the refill-clock reading r the count
-// is forgotten. The bucket must have been advanced to r.
+// SetSteps sets the lockout count, and reports whether the bucket changed. The parameter left is
+// how long after the refill-clock reading r the count is forgotten. The bucket must have been
+// advanced to r.
 func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
 	was := b.steps()
 	next := steps{was.epoch, int64(count), r + Instant(left)}
@@ -126,8 +132,8 @@ func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
 	return b.raiseSteps(next, r)
 }
 
-// ClearSteps resets the lockout count to zero, and reports whether the bucket changed. It keeps the count's expiry time, so that the bucket outlives
-// any old copy that could bring the count back.
+// ClearSteps resets the lockout count to zero, and reports whether the bucket changed. It keeps the
+// count's expiry time, so that the bucket outlives any old copy that could bring the count back.
 func (b *Bucket) ClearSteps(d *Definition, r Instant) bool {
 	count, left := b.Steps(r)
 	if count == 0 {
@@ -137,7 +143,8 @@ func (b *Bucket) ClearSteps(d *Definition, r Instant) bool {
 	return b.SetSteps(r, 0, left)
 }
 
-// Unlock ends a lockout, and reports whether there was one. The lockout count is remembered for a day from r.
+// Unlock ends a lockout, and reports whether there was one. The lockout count is remembered for a
+// day from r.
 func (b *Bucket) Unlock(d *Definition, r Instant) bool {
 	if !b.Reset(d, r) {
 		return false
@@ -148,5 +155,6 @@ func (b *Bucket) Unlock(d *Definition, r Instant) bool {
 	return true
 }
 
-// HasSteps reports whether a lockout was ever counted in the bucket, even if it has been cleared or forgotten since.
+// HasSteps reports whether a lockout was ever counted in the bucket, even if it has been cleared or
+// forgotten since.
 func (b *Bucket) HasSteps() bool { return b.steps() != steps{} }

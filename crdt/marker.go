@@ -1,15 +1,17 @@
 package crdt
 
-// Marker identifies a slot in a quota's bucket that records which webhook events have been delivered. The slot has writer 0 and equal P and N, so it
-// does not affect the usage, merges by its maximum, and is passed on by older nodes.
+// Marker identifies a slot in a quota's bucket that records which webhook events have been
+// delivered. The slot has writer 0 and equal P and N, so it does not affect the usage, merges by
+// its maximum, and is passed on by older nodes.
 //
-// Marker values only grow. To clear them, a reset starts a new epoch, whose number is stored in the high bits of the value.
+// Marker values only grow. To clear them, a reset starts a new epoch, whose number is stored in the
+// high bits of the value.
 type Marker uint32
 
 // The markers. Their values are slot serials.
 const (
-	// markedReset holds the time (see EpochAt) at which the markers' latest epoch started. The other markers have no room for a time, so they store
-	// an epoch number instead.
+	// markedReset holds the time (see EpochAt) at which the markers' latest epoch started. The
+	// other markers have no room for a time, so they store an epoch number instead.
 	markedReset Marker = 11 + iota
 
 	MarkWarned    // epoch<<markBits | the highest threshold that a warning was sent for; with WarnBelow, the capacity at the warning
@@ -25,23 +27,26 @@ const (
 	// MaxMark is the largest value of a marker.
 	MaxMark = 1<<markBits - 1
 
-	// maxEpoch keeps marker values within the range that decoders accept. Once a window has had this many resets with events in between, further
-	// resets no longer clear the markers.
+	// maxEpoch keeps marker values within the range that decoders accept. Once a window has had
+	// this many resets with events in between, further resets no longer clear the markers.
 	maxEpoch = maxMilli >> markBits
 )
 
 func (m Marker) slot() SlotID { return SlotID{Serial: uint32(m)} }
 
-// lastEpoch holds the time, in Unix milliseconds, of the last reset that kept the open reservations. Such a reset does not set LastReset.
+// lastEpoch holds the time, in Unix milliseconds, of the last reset that kept the open
+// reservations. Such a reset does not set LastReset.
 var lastEpoch = SlotID{Serial: 23}
 
-// EpochAt returns when the markers were last cleared by NoteReset or StartEpoch, in Unix milliseconds, or 0 if they never were.
+// EpochAt returns when the markers were last cleared by NoteReset or StartEpoch, in Unix
+// milliseconds, or 0 if they never were.
 func (b *Bucket) EpochAt() int64 { return max(b.ResetAt(), b.timeOf(lastEpoch)) }
 
 // StartEpoch clears the markers as a reset does, and changes nothing else.
 func (b *Bucket) StartEpoch(at int64) { b.noteTime(lastEpoch, max(at, b.EpochAt()+1)) }
 
-// Marked returns the highest value that SetMark has recorded, or 0. A reset clears all markers but MarkClosed.
+// Marked returns the highest value that SetMark has recorded, or 0. A reset clears all markers but
+// MarkClosed.
 func (b *Bucket) Marked(m Marker) int64 {
 	value := b.marker(m)
 	switch {
@@ -54,8 +59,8 @@ func (b *Bucket) Marked(m Marker) int64 {
 	}
 }
 
-// SetMark raises a marker to value, which must be at most MaxMark. It does not update Touched, so an earlier erasure of the customer still applies to
-// the bucket.
+// SetMark raises a marker to value, which must be at most MaxMark. It does not update Touched, so
+// an earlier erasure of the customer still applies to the bucket.
 func (b *Bucket) SetMark(m Marker, value int64) {
 	if m != MarkClosed {
 		epoch := b.markEpoch()

@@ -24,7 +24,8 @@ func TestMergeRefillsBothCopiesFirst(t *testing.T) {
 	}
 }
 
-// The bucket expired between two takes, so the second take started a new bucket. The copy with the first take must not be merged into it.
+// The bucket expired between two takes, so the second take started a new bucket. The copy with the
+// first take must not be merged into it.
 func TestMergeDropsAnExpiredCopy(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	d.Idle = 5 * second
@@ -46,7 +47,8 @@ func TestMergeDropsAnExpiredCopy(t *testing.T) {
 	}
 }
 
-// A bucket may have been refilled to a later clock reading (its field Mark) than the one passed to Merge. Expiry is then checked at that later reading.
+// A bucket may have been refilled to a later clock reading (its field Mark) than the one passed to
+// Merge. Expiry is then checked at that later reading.
 func TestMergeJudgesByTheLaterMark(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	d.Idle = 5 * second

@@ -9,8 +9,8 @@ import (
 // networks is a sorted list of disjoint networks.
 type networks []netip.Prefix
 
-// newNetworks masks and sorts a list of networks for binary search. Any two networks are either disjoint or nested, so dropping the inner ones leaves
-// a disjoint list.
+// newNetworks masks and sorts a list of networks for binary search. Any two networks are either
+// disjoint or nested, so dropping the inner ones leaves a disjoint list.
 func newNetworks(list []netip.Prefix) networks {
 	var sorted, outer networks
 	for _, net := range list {
@@ -27,8 +27,8 @@ func newNetworks(list []netip.Prefix) networks {
 	return outer
 }
 
-// DisjointNetworks returns a list of networks in the form that Condition.Networks requires: masked, sorted, and without any network that another one
-// contains.
+// DisjointNetworks returns a list of networks in the form that Condition.Networks requires: masked,
+// sorted, and without any network that another one contains.
 func DisjointNetworks(list []netip.Prefix) []netip.Prefix { return newNetworks(list) }
 
 // contain reports whether one of the networks contains all of net.

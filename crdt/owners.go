@@ -2,8 +2,9 @@ package crdt
 
 import "iter"
 
-// A bucket's key holds only values, such as acme. The limit supplies the names, such as org, that turn them into customers. If a config edit changes
-// those names, the bucket records its customers as owners, so that erasing one of them still erases the bucket. Each owner is stored in a note (a
+// A bucket's key holds only values, such as acme. The limit supplies the names, such as org, that
+// turn them into customers. If a config edit changes those names, the bucket records its customers
+// as owners, so that erasing one of them still erases the bucket. Each owner is stored in a note (a
 // metadata slot, see reserved_slots.go). A bucket has no owners if its limit's key was never edited.
 //
 //	serial  001 | the upper 29 bits of Owner.Tag
@@ -52,8 +53,8 @@ func (b *Bucket) IsOwned() bool {
 	return isMarked && s.P == b.sumOfTakes()
 }
 
-// sumOfTakes returns a positive number that grows with each take. IsOwned compares it instead of the time in Touched, which changes when the bucket
-// moves to another refill clock.
+// sumOfTakes returns a positive number that grows with each take. IsOwned compares it instead of
+// the time in Touched, which changes when the bucket moves to another refill clock.
 func (b *Bucket) sumOfTakes() (sum int64) {
 	for _, s := range b.slots {
 		if !s.IsNote() {

@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// Most slots count the takes and credits of one writer. The others are reserved for special purposes, and the table reservedSlots defines how each of
-// them is treated when a bucket expires, is compacted, is restored or moves to another clock.
+// Most slots count the takes and credits of one writer. The others are reserved for special
+// purposes, and the table reservedSlots defines how each of them is treated when a bucket expires,
+// is compacted, is restored or moves to another clock.
 //
-// A note is a reserved slot that stores metadata, such as a time, in both P and N. Because they are equal, a note does not affect the usage. It
-// merges by its maximum, and nodes that do not know it still pass it on.
+// A note is a reserved slot that stores metadata, such as a time, in both P and N. Because they are
+// equal, a note does not affect the usage. It merges by its maximum, and nodes that do not know it
+// still pass it on.
 
 // reservedSlot is a row of reservedSlots.
 type reservedSlot struct {
@@ -79,8 +81,8 @@ const (
 	erasureClock           // the refill clock; the value must equal that in the customer's erasure record, so Rebase removes it instead of converting it
 )
 
-// retention says for how long a slot keeps a full, idle bucket from expiring. It does not matter for a quota, whose bucket lasts as long as its
-// window.
+// retention says for how long a slot keeps a full, idle bucket from expiring. It does not matter
+// for a quota, whose bucket lasts as long as its window.
 type retention uint8
 
 const (
@@ -90,8 +92,8 @@ const (
 	whileReserved            // while a reservation made before the time in the slot can still be open; see Bucket.RetainedAt
 )
 
-// compactionFate says what happens to a slot when the bucket starts a new generation. A fold, in contrast, keeps all reserved slots except the
-// top-ups of individual writers.
+// compactionFate says what happens to a slot when the bucket starts a new generation. A fold, in
+// contrast, keeps all reserved slots except the top-ups of individual writers.
 type compactionFate uint8
 
 const (
@@ -101,7 +103,8 @@ const (
 	dropped                             // a note that is discarded, because it only describes the slots of its own generation
 )
 
-// restoreFate says when Restored copies a slot from a backup that has a different history than the live bucket.
+// restoreFate says when Restored copies a slot from a backup that has a different history than the
+// live bucket.
 type restoreFate uint8
 
 const (
@@ -116,17 +119,20 @@ const (
 	settledWithin  = 2 * time.Hour           // longer than any reservation can wait for its settlement
 )
 
-// These are the serials of the notes on a stored bucket that a config edit has set aside, that is, kept inactive in case the edit is reverted.
+// These are the serials of the notes on a stored bucket that a config edit has set aside, that is,
+// kept inactive in case the edit is reverted.
 const asideSince, asideUntil, asideCapacity, asideMeaning, asideKeyNames, asideTaken = 3, 4, 5, 6, 7, 10
 
-// AsideSlots returns the metadata slots of a stored bucket that a config edit has set aside for a possible revert. They hold, in this order: the time
-// of the edit, the time of expiry, the capacity, a variant (the start of a quota's window, or the identity of the limit that a lockout belongs to), a
-// hash of the key names, and a checksum of the takes.
+// AsideSlots returns the metadata slots of a stored bucket that a config edit has set aside for a
+// possible revert. They hold, in this order: the time of the edit, the time of expiry, the
+// capacity, a variant (the start of a quota's window, or the identity of the limit that a lockout
+// belongs to), a hash of the key names, and a checksum of the takes.
 func AsideSlots() [6]SlotID {
 	return [...]SlotID{{0, asideSince}, {0, asideUntil}, {0, asideCapacity}, {0, asideMeaning}, {0, asideKeyNames}, {0, asideTaken}}
 }
 
-// rules returns the slot's row in reservedSlots, or the zero value for an ordinary slot that counts takes.
+// rules returns the slot's row in reservedSlots, or the zero value for an ordinary slot that counts
+// takes.
 func (id SlotID) rules() reservedSlot {
 	if id.Writer != 0 && id.Serial < toppedUpSerial {
 		return reservedSlot{}
@@ -156,8 +162,8 @@ func (c slotClock) reading(value int64) Instant {
 	return Instant(value/2) * Instant(time.Millisecond)
 }
 
-// shifted returns a slot's value with the refill-clock reading in it moved by the given offset. For clocks other than retryClock and stepClock, it
-// returns the value unchanged.
+// shifted returns a slot's value with the refill-clock reading in it moved by the given offset. For
+// clocks other than retryClock and stepClock, it returns the value unchanged.
 func (c slotClock) shifted(value int64, by Instant) int64 {
 	switch c {
 	case retryClock:
@@ -171,8 +177,9 @@ func (c slotClock) shifted(value int64, by Instant) int64 {
 	}
 }
 
-// Rebase converts the bucket's times to another refill clock. The parameters from and to are simultaneous readings of the old and the new clock.
-// Rebase removes the record of an erasure, so the caller must call NoteErasure again with the reading from the customer's erasure record.
+// Rebase converts the bucket's times to another refill clock. The parameters from and to are
+// simultaneous readings of the old and the new clock. Rebase removes the record of an erasure, so
+// the caller must call NoteErasure again with the reading from the customer's erasure record.
 func (b *Bucket) Rebase(from, to Instant) {
 	b.Mark, b.Touched = b.Mark.Rebase(from, to), b.Touched.Rebase(from, to)
 	b.shiftNotes(to-from, retryClock, stepClock)
@@ -196,15 +203,17 @@ func (b *Bucket) removeNotes(clocks ...slotClock) {
 	}
 }
 
-// RetainedAt reports whether the bucket has a note (a metadata slot) that is still needed at the wall-clock time now. Such a bucket must be neither
-// evicted nor expired, even if it is full. Definition.Expired checks the notes whose times are on the refill clock.
+// RetainedAt reports whether the bucket has a note (a metadata slot) that is still needed at the
+// wall-clock time now. Such a bucket must be neither evicted nor expired, even if it is full.
+// Definition.Expired checks the notes whose times are on the refill clock.
 func (b *Bucket) RetainedAt(now time.Time) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		return s.rules().retention == whileReserved && now.UnixMilli()-s.P < reservedAtMost.Milliseconds()
 	})
 }
 
-// retains is like RetainedAt, but checks the metadata slots whose times are on the refill clock, at reading r.
+// retains is like RetainedAt, but checks the metadata slots whose times are on the refill clock, at
+// reading r.
 func (d *Definition) retains(b *Bucket, r Instant) bool {
 	return slices.ContainsFunc(b.slots, func(s Slot) bool {
 		switch row := s.rules(); row.retention {

@@ -11,7 +11,8 @@ import (
 // recordedAt is the reading at which the buckets of releasedBuckets were written.
 const recordedAt = 100 * second
 
-// releasedBuckets opens a batch that release 58d0024 has written, and checks that it is written back unchanged.
+// releasedBuckets opens a batch that release 58d0024 has written, and checks that it is written
+// back unchanged.
 func releasedBuckets(t *testing.T) (quota, lock, aside Bucket) {
 	t.Helper()
 	batch, err := os.ReadFile("testdata/reserved-58d0024.batch")

@@ -5,11 +5,14 @@ import (
 	"time"
 )
 
-// Two copies of a quota's bucket have the same history if they share a writer. Join is correct only for such copies, because it keeps just the larger
-// of two resets and the later of two generations. The usage of a backup with a different history is added to the live bucket instead. The bucket then
-// records how much was added from each origin (the cluster that made the backup), so that nothing is added twice.
+// Two copies of a quota's bucket have the same history if they share a writer. Join is correct only
+// for such copies, because it keeps just the larger of two resets and the later of two generations.
+// The usage of a backup with a different history is added to the live bucket instead. The bucket
+// then records how much was added from each origin (the cluster that made the backup), so that
+// nothing is added twice.
 
-// These are the serials of the slots that record restores. The slot's writer identifies the origin of a backup, except for ancestorSerial.
+// These are the serials of the slots that record restores. The slot's writer identifies the origin
+// of a backup, except for ancestorSerial.
 const (
 	correctionSerial = topUps - 1 - iota // tokens, unlike the metadata below, that correct the usage where Join alone would get it wrong
 	ancestorSerial                       // marks a writer that used the bucket before its first compaction
@@ -19,28 +22,31 @@ const (
 	toppedUpSerial                       // the origin's top-ups
 )
 
-// maxAncestors is how many of a bucket's first writers are remembered. One is not enough, because nodes that use a new bucket at the same moment
-// disagree on who was first.
+// maxAncestors is how many of a bucket's first writers are remembered. One is not enough, because
+// nodes that use a new bucket at the same moment disagree on who was first.
 const maxAncestors = 3
 
-// Restored returns the bucket that the caller must join with b to restore backup, whose creation time is the parameter made. b and backup must belong
-// to the same window of a quota. If the key has no live bucket, b must be an empty bucket in the first generation of that window.
+// Restored returns the bucket that the caller must join with b to restore backup, whose creation
+// time is the parameter made. b and backup must belong to the same window of a quota. If the key
+// has no live bucket, b must be an empty bucket in the first generation of that window.
 //
-// A backup that has the same history as b is returned unchanged. Any other backup adds its usage and top-ups, minus what earlier backups from the
-// same origin have already added.
+// A backup that has the same history as b is returned unchanged. Any other backup adds its usage
+// and top-ups, minus what earlier backups from the same origin have already added.
 func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 	return b.RestoredLess(backup, made, Owed{})
 }
 
-// Owed holds the amounts that the reservations in a backup have yet to refund to a bucket. A pending charge is negative.
+// Owed holds the amounts that the reservations in a backup have yet to refund to a bucket. A
+// pending charge is negative.
 type Owed struct {
 	Ended Milli // owed by reservations that are not restored
 	Open  Milli // owed by reservations that are restored
 	Known Milli // what the restored reservations owed in an earlier backup that was also restored
 }
 
-// RestoredLess is like Restored for a backup whose usage includes the estimates of reservations. Estimates of ended reservations are not added.
-// Estimates of open reservations are added, but not recorded as usage from the origin: this cluster will refund them, so restoring a later backup
+// RestoredLess is like Restored for a backup whose usage includes the estimates of reservations.
+// Estimates of ended reservations are not added. Estimates of open reservations are added, but not
+// recorded as usage from the origin: this cluster will refund them, so restoring a later backup
 // must not refund them again.
 func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket {
 	origin, again := b.originOf(backup)
@@ -82,8 +88,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 		used -= owed.Known
 	}
 
-	// Copy the backup's slots where possible, so that they count once if the origin's data also arrives another way, for example from a store that
-	// becomes reachable again.
+	// Copy the backup's slots where possible, so that they count once if the origin's data also
+	// arrives another way, for example from a store that becomes reachable again.
 	if b.Gen == backup.Gen && !b.IsCompacted() && !backup.IsCompacted() {
 		theirs := *backup
 		if len(b.slots) > 0 { // the origin's metadata slots, such as its last reset, do not apply to an existing bucket
@@ -107,7 +113,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	return next
 }
 
-// HasHistoryOf reports whether b and backup have the same history, in which case a restore joins them instead of adding the backup's usage.
+// HasHistoryOf reports whether b and backup have the same history, in which case a restore joins
+// them instead of adding the backup's usage.
 func (b *Bucket) HasHistoryOf(backup *Bucket) bool {
 	mayShare := b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen
 	if !mayShare {
@@ -117,7 +124,8 @@ func (b *Bucket) HasHistoryOf(backup *Bucket) bool {
 	return !added
 }
 
-// originOf returns the writer ID under which b records restores of backup, and whether b already has records under that ID.
+// originOf returns the writer ID under which b records restores of backup, and whether b already
+// has records under that ID.
 func (b *Bucket) originOf(backup *Bucket) (origin Writer, known bool) {
 	restored := b.origins()
 	names := backup.appendNames(make([]Writer, 0, fewSlots))
@@ -181,14 +189,15 @@ func (b *Bucket) sharesWriter(o *Bucket) bool {
 	})
 }
 
-// untraced reports whether the bucket's history is unknown, because an earlier release compacted it into a new generation without recording its first
-// writers (see noteAncestors).
+// untraced reports whether the bucket's history is unknown, because an earlier release compacted it
+// into a new generation without recording its first writers (see noteAncestors).
 func (b *Bucket) untraced() bool {
 	return b.Gen%Generations > 0 && !slices.ContainsFunc(b.slots, func(s Slot) bool { return s.Serial == ancestorSerial })
 }
 
-// noteAncestors records in b the earliest writers of the given bucket, which is the quota's bucket before any compaction, so that the quota's history
-// can still be recognized after its first compaction has removed their slots.
+// noteAncestors records in b the earliest writers of the given bucket, which is the quota's bucket
+// before any compaction, so that the quota's history can still be recognized after its first
+// compaction has removed their slots.
 func (b *Bucket) noteAncestors(first *Bucket) {
 	writers := first.writers()
 	for _, w := range writers[:min(len(writers), maxAncestors)] {

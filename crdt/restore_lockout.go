@@ -2,8 +2,8 @@ package crdt
 
 import "time"
 
-// The end of a lockout is a reading of its cluster's clock, so a restore cannot join two lockouts. These notes recognize a lockout that came from a
-// backup, which later backups may therefore end.
+// The end of a lockout is a reading of its cluster's clock, so a restore cannot join two lockouts.
+// These notes recognize a lockout that came from a backup, which later backups may therefore end.
 var (
 	lockCopiedAt = SlotID{1, madeSerial}  // when that backup was made, in Unix milliseconds
 	lockCopiedAs = SlotID{1, addedSerial} // the value of lockSlot after the restore; a lockout that starts here exceeds it
@@ -12,11 +12,13 @@ var (
 // lockDrift is how far two restores of the same lockout may disagree about its end.
 const lockDrift = time.Second
 
-// RestoredLock is like Bucket.Restored, for a lockout at reading r. live is empty if the key has no bucket. It is for use within this module.
+// RestoredLock is like Bucket.Restored, for a lockout at reading r. live is empty if the key has no
+// bucket. It is for use within this module.
 //
-// A lockout that came from a backup follows later backups. Otherwise the backup's lockout applies only if the key is not locked out now, and has not
-// been reset since that lockout began. The live count of escalation steps then stays, unless there is none, or the backup's lockout applies and has a
-// higher count.
+// A lockout that came from a backup follows later backups. Otherwise the backup's lockout applies
+// only if the key is not locked out now, and has not been reset since that lockout began. The live
+// count of escalation steps then stays, unless there is none, or the backup's lockout applies and
+// has a higher count.
 func RestoredLock(live, backup *Bucket, made time.Time, r Instant) Bucket {
 	d := &Definition{Rate: LockRate}
 	next := live.Clone()
@@ -56,7 +58,8 @@ func (b *Bucket) lockEnd() int64 {
 	return s.N
 }
 
-// copyLock makes the lockout end when that of another bucket does, and copies whether a client waits to retry.
+// copyLock makes the lockout end when that of another bucket does, and copies whether a client
+// waits to retry.
 func (b *Bucket) copyLock(d *Definition, r Instant, from *Bucket) {
 	left := from.LockedFor(d, r)
 	ours := b.LockedFor(d, r)

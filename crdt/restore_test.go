@@ -27,7 +27,8 @@ func (h *quotaCopy) charge(n Milli) {
 	h.Charge(&h.quota, 0, n, SlotID{h.writer, 1})
 }
 
-// compact performs a compaction step, unless the key has no bucket yet. No node compacts such a key: see Regenerate.
+// compact performs a compaction step, unless the key has no bucket yet. No node compacts such a
+// key: see Regenerate.
 func (h *quotaCopy) compact() {
 	if len(h.Slots()) > 0 {
 		h.Regenerate(&h.quota, 0)
@@ -67,7 +68,8 @@ func (h *quotaCopy) want(t *testing.T, what string, used, toppedUp Milli) {
 	}
 }
 
-// A cluster restores its own backups and those of two others, in any order. Each origin counts once, as of its latest backup.
+// A cluster restores its own backups and those of two others, in any order. Each origin counts
+// once, as of its latest backup.
 func TestRestoresAddEachOriginOnce(t *testing.T) {
 	seeds.Run(t, 500, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -138,7 +140,8 @@ func TestARestoredBucketCountsOnceWhenItsOriginReturns(t *testing.T) {
 	lost.want(t, "after moving back", 37*Token, 0)
 }
 
-// Earlier releases record no ancestors when they start a new generation, so such a bucket has no writers that identify its history.
+// Earlier releases record no ancestors when they start a new generation, so such a bucket has no
+// writers that identify its history.
 func TestRestoreOfGenerationsWithoutAncestors(t *testing.T) {
 	old := newQuotaCopy(1000)
 	old.charge(70 * Token)

@@ -13,10 +13,12 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// setting describes how one field of a Definition is encoded for replication, and whether it rules out the fast path for takes.
+// setting describes how one field of a Definition is encoded for replication, and whether it rules
+// out the fast path for takes.
 //
-// A new setting must set field, an unused tag, encode, decode and since. The zero values of the other fields are safe: a limit that uses the setting
-// never takes the fast path, and does not pass the setting on to its plan entries.
+// A new setting must set field, an unused tag, encode, decode and since. The zero values of the
+// other fields are safe: a limit that uses the setting never takes the fast path, and does not pass
+// the setting on to its plan entries.
 type setting struct {
 	field string // the name of the field in Definition
 
@@ -30,7 +32,8 @@ type setting struct {
 	fastPath bool                   // the fast path may ignore the setting, see NeedsFullDecision; implied if tag is 0
 }
 
-// settings has a row for every replicated field of Definition. Tags are a stored format, and are never reused.
+// settings has a row for every replicated field of Definition. Tags are a stored format, and are
+// never reused.
 var settings = []setting{
 	{field: "Name"},
 	{field: "Capacity", tooNew: func(d *Definition) bool { return d.Capacity == 0 || d.Capacity == Unlimited }},
@@ -127,14 +130,16 @@ var settings = []setting{
 // uses reports whether s is a tagged setting that is set in the definition.
 func (d *Definition) uses(s *setting) bool { return s.tag != 0 && s.encode(d) != nil }
 
-// needsTags reports whether nodes that read only the text format would reject or misread the definition, regardless of the length of its text.
+// needsTags reports whether nodes that read only the text format would reject or misread the
+// definition, regardless of the length of its text.
 func (d *Definition) needsTags() bool {
 	return len(d.unknownFields) > 0 ||
 		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.tooNew != nil && s.tooNew(d) })
 }
 
-// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all do. A definition that is too long for the text
-// format needs TaggedSince even if the result is 0. Set.NeedsVersion accounts for that.
+// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all
+// do. A definition that is too long for the text format needs TaggedSince even if the result is 0.
+// Set.NeedsVersion accounts for that.
 func (d *Definition) NeedsVersion() (version int) {
 	if d.needsTags() {
 		version = TaggedSince
@@ -153,17 +158,19 @@ func (d *Definition) NeedsVersion() (version int) {
 	return version
 }
 
-// NeedsFullDecision reports whether a take depends on more than its bucket and the customer's account, so that it cannot use the fast path.
+// NeedsFullDecision reports whether a take depends on more than its bucket and the customer's
+// account, so that it cannot use the fast path.
 func (d *Definition) NeedsFullDecision() bool {
 	return len(d.unknownFields) > 0 || slices.ContainsFunc(settings, func(s setting) bool { return !s.fastPath && d.uses(&s) })
 }
 
-// In the tagged format, a definition ends with an array of fields. They are sorted by tag, and absent if the setting is not used:
+// In the tagged format, a definition ends with an array of fields. They are sorted by tag, and
+// absent if the setting is not used:
 //
 //	field: [tag, value: bin]
 //
-// A later version adds a setting, or a value that a known tag cannot hold, under a new tag. This version passes such a field on, and does not
-// enforce the limit: see Settings.Unknown.
+// A later version adds a setting, or a value that a known tag cannot hold, under a new tag. This
+// version passes such a field on, and does not enforce the limit: see Settings.Unknown.
 type field struct {
 	tag   uint64
 	value []byte
@@ -234,7 +241,8 @@ func decodeMaxRate(v []byte) (r Rate) {
 	return r
 }
 
-// encodeNetworks returns, for each network, 1 byte with the length of the address (4 or 16), the address, and 1 byte with the prefix length.
+// encodeNetworks returns, for each network, 1 byte with the length of the address (4 or 16), the
+// address, and 1 byte with the prefix length.
 func encodeNetworks(nets []netip.Prefix) (v []byte) {
 	for _, net := range nets {
 		addr := net.Addr().AsSlice()

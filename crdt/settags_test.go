@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// notSettings lists the fields of Definition that need no row in the settings table, each with the reason.
+// notSettings lists the fields of Definition that need no row in the settings table, each with the
+// reason.
 var notSettings = map[string]string{
 	"Present":       "never sent",
 	"Settings":      "its fields are checked",
@@ -71,7 +72,8 @@ func sample(t *testing.T, f reflect.StructField) (d Definition) {
 	return d
 }
 
-// A row of the settings table that lacks its tag, encodes the wrong field, or wrongly sets inText would lose the setting on the way to a peer.
+// A row of the settings table that lacks its tag, encodes the wrong field, or wrongly sets inText
+// would lose the setting on the way to a peer.
 func TestEverySettingReachesAPeer(t *testing.T) {
 	for _, f := range settingFields() {
 		d := sample(t, f)
@@ -95,7 +97,8 @@ func TestEverySettingReachesAPeer(t *testing.T) {
 	}
 }
 
-// Any setting that this test does not list, such as a new one, must disable the fast path and must not be copied to plan entries.
+// Any setting that this test does not list, such as a new one, must disable the fast path and must
+// not be copied to plan entries.
 func TestSettingsDefaultToTheSafeSide(t *testing.T) {
 	copied := []string{"Name", "Capacity", "Rate", "Window", "Zone", "Policy", "TTL", "MaxBuckets", "Backup", "Key", "Shadow", "WarnAt", "PlanEntry"}
 	fast := append([]string{"Groups", "WarnMore", "WarnBelow", "When", "Unless", "Sliding"}, copied...)
@@ -122,7 +125,8 @@ func TestReleasedTagsKeepTheirSettings(t *testing.T) {
 	}
 }
 
-// Nodes of gossip version 3 decode all tags, but enforce only the tags that existed when they were released.
+// Nodes of gossip version 3 decode all tags, but enforce only the tags that existed when they were
+// released.
 func TestLaterTagsNeedALaterVersion(t *testing.T) {
 	for _, s := range settings {
 		if released := s.tag <= 12 || s.tag == 20; released != (s.since <= TaggedSince) {

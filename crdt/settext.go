@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// In the text format, which all releases read, a definition ends with up to 64 bytes of words, in this order:
+// In the text format, which all releases read, a definition ends with up to 64 bytes of words, in
+// this order:
 //
 //	plan                            Settings.PlanEntry; no other word of Settings may accompany it
 //	in_flight                       Settings.InFlight
@@ -18,15 +19,17 @@ import (
 //	window=5h, or starts=17         a Window that the first release does not have
 //	warn_at=90,95                   WarnMore
 //
-// A node passes on words that it does not know, and answers 501 for the limit. Definition.Later shows the words of Settings to Go programs.
-// The format is frozen: new settings get a tag in settags.go.
+// A node passes on words that it does not know, and answers 501 for the limit. Definition.Later
+// shows the words of Settings to Go programs. The format is frozen: new settings get a tag in
+// settags.go.
 const (
 	maxWords = 64 // bytes
 	planWord = "plan"
 )
 
-// Normalize makes Settings and the deprecated field Later agree. If Later was changed since the last call, Settings is parsed from it. Otherwise
-// Later is updated from Settings. NewSet normalizes its copy of each definition.
+// Normalize makes Settings and the deprecated field Later agree. If Later was changed since the
+// last call, Settings is parsed from it. Otherwise Later is updated from Settings. NewSet
+// normalizes its copy of each definition.
 func (d *Definition) Normalize() {
 	parsed := parseWords(d.Later)
 	switch {
@@ -128,9 +131,10 @@ func (d *Definition) text() string {
 	return strings.Join(words, " ")
 }
 
-// setText is the reverse of text. It parses the window and the warning thresholds, and stores the other words in Later for Normalize to parse. If the
-// result would not encode to the same text again, a later version wrote it. In that case the whole text is stored in Later, where the window and the
-// thresholds count as unknown words, so that the set's encoding does not change.
+// setText is the reverse of text. It parses the window and the warning thresholds, and stores the
+// other words in Later for Normalize to parse. If the result would not encode to the same text
+// again, a later version wrote it. In that case the whole text is stored in Later, where the window
+// and the thresholds count as unknown words, so that the set's encoding does not change.
 func (d *Definition) setText(text string) {
 	read := *d
 	var rest []string
@@ -158,8 +162,9 @@ func (d *Definition) setText(text string) {
 	}
 }
 
-// fitText reports whether the normalized definitions can be encoded in the text format. If they do not fit as written, it rewrites their Later fields
-// in the canonical spelling and checks again. A node that receives the tagged format only knows the canonical spelling, and must choose the same
+// fitText reports whether the normalized definitions can be encoded in the text format. If they do
+// not fit as written, it rewrites their Later fields in the canonical spelling and checks again. A
+// node that receives the tagged format only knows the canonical spelling, and must choose the same
 // format.
 func fitText(defs []Definition) bool {
 	tooLarge := func(d Definition) bool { return d.needsTags() || len(d.text()) > maxWords }

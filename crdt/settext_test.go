@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Settings that the first release does not support are encoded as words of the text format, and survive a round trip. A node of that release sees
-// such a limit as having neither a window nor a rate.
+// Settings that the first release does not support are encoded as words of the text format, and
+// survive a round trip. A node of that release sees such a limit as having neither a window nor a rate.
 func TestNewSettingsTravelAsWords(t *testing.T) {
 	quota := Definition{Name: "a", Capacity: Token, MaxBuckets: 1}
 	for words, change := range map[string]func(*Definition){

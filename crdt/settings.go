@@ -11,8 +11,9 @@ import (
 // MaxExempt is the maximum number of exempt networks of one limit.
 const MaxExempt = 4000
 
-// Settings describes what a limit counts and for whom. The zero value counts the requests of all callers. The struct holds exactly the settings that
-// the deprecated Definition.Later mirrors as text, so add new settings to Definition instead.
+// Settings describes what a limit counts and for whom. The zero value counts the requests of all
+// callers. The struct holds exactly the settings that the deprecated Definition.Later mirrors as
+// text, so add new settings to Definition instead.
 type Settings struct {
 	Amount    string         // counts: the name of an amount that each call supplies; "": requests
 	InFlight  bool           // in_flight: a concurrency limit, which counts open reservations and has no buckets
@@ -27,7 +28,8 @@ type Settings struct {
 	exempt        networks // index of Exempt, built by NewSet
 }
 
-// Unknown describes the settings that this version does not implement, or returns "" if there are none. Such a limit must not be enforced.
+// Unknown describes the settings that this version does not implement, or returns "" if there are
+// none. Such a limit must not be enforced.
 func (s *Settings) Unknown() string {
 	text := s.UnknownWords
 	for _, f := range s.unknownFields {
@@ -36,8 +38,8 @@ func (s *Settings) Unknown() string {
 	return text
 }
 
-// ExemptsNetwork reports whether one of the exempt networks contains all of net. The definition must come from a Set, because NewSet builds the index
-// that is searched.
+// ExemptsNetwork reports whether one of the exempt networks contains all of net. The definition
+// must come from a Set, because NewSet builds the index that is searched.
 func (s *Settings) ExemptsNetwork(net netip.Prefix) bool { return s.exempt.contain(net) }
 
 // sameKnown reports whether the exported fields are equal.

@@ -154,7 +154,8 @@ func TestExemptIndexMatchesAScan(t *testing.T) {
 	}
 }
 
-// Every set that decodes must encode to the same bytes, also when it is rebuilt from its decoded definitions.
+// Every set that decodes must encode to the same bytes, also when it is rebuilt from its decoded
+// definitions.
 func FuzzTaggedSet(f *testing.F) {
 	f.Add(taggedExample(f).Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -168,7 +169,8 @@ func FuzzTaggedSet(f *testing.F) {
 	})
 }
 
-// Every set that a program builds from words in Definition.Later must decode to the same settings on a peer.
+// Every set that a program builds from words in Definition.Later must decode to the same settings
+// on a peer.
 func FuzzWords(f *testing.F) {
 	f.Add("plan", false)
 	f.Add("counts=a most=1/m x exempt=10.0.0.0/8,::/64 in_flight", true)

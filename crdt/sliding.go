@@ -8,12 +8,14 @@ import (
 	"github.com/openclaw/edge/crdt/internal/sliding"
 )
 
-// A sliding window is a token bucket that refills its capacity once per window, plus a log of recent takes: its cells. The level is the lower of
-// what the two allow. The cells keep a node from exceeding the capacity in any window. The token bucket repays what several nodes have allowed
+// A sliding window is a token bucket that refills its capacity once per window, plus a log of
+// recent takes: its cells. The level is the lower of what the two allow. The cells keep a node from
+// exceeding the capacity in any window. The token bucket repays what several nodes have allowed
 // together before they knew of each other's takes.
 //
-// The bucket follows the refill clock, so partitions affect it like any other. The cells follow the time of day. On the refill clock, which stalls
-// and then catches up, a take could leave the window moments after it was made.
+// The bucket follows the refill clock, so partitions affect it like any other. The cells follow the
+// time of day. On the refill clock, which stalls and then catches up, a take could leave the window
+// moments after it was made.
 //
 // The exported names in this file are for use within this module.
 
@@ -33,7 +35,8 @@ func (d *Definition) slidingProblem() string {
 	return ""
 }
 
-// LargestCapacity returns the largest capacity that the limit's window allows. Sliding and short windows refill, so MaxRate bounds them.
+// LargestCapacity returns the largest capacity that the limit's window allows. Sliding and short
+// windows refill, so MaxRate bounds them.
 func (d *Definition) LargestCapacity() Milli {
 	if d.Sliding > 0 {
 		return min(MaxCapacity, MaxRate*Token*Milli(d.Sliding/time.Second))
@@ -43,11 +46,13 @@ func (d *Definition) LargestCapacity() Milli {
 
 // TimeOfDay is the clock for a sliding window's cells, the entries in its log of recent takes.
 type TimeOfDay interface {
-	// Precise returns the present time, and whether it can be trusted. While it cannot, no cell expires.
+	// Precise returns the present time, and whether it can be trusted. While it cannot, no cell
+	// expires.
 	Precise() (now time.Time, known bool)
 }
 
-// cellTime returns the current time on the clock that the log of takes uses. That is d.TimeOfDay or, if it is nil, the refill-clock reading r.
+// cellTime returns the current time on the clock that the log of takes uses. That is d.TimeOfDay
+// or, if it is nil, the refill-clock reading r.
 func (d *Definition) cellTime(r Instant) (now time.Duration, known bool) {
 	if d.TimeOfDay == nil {
 		return time.Duration(r), true
@@ -58,7 +63,8 @@ func (d *Definition) cellTime(r Instant) (now time.Duration, known bool) {
 
 func (d *Definition) slidingWindow() sliding.Window { return sliding.Window(d.Sliding) }
 
-// HasCells reports whether a sliding window has used the bucket. That stays true after its cells have expired.
+// HasCells reports whether a sliding window has used the bucket. That stays true after its cells
+// have expired.
 func (b *Bucket) HasCells() bool { return b.cells != nil }
 
 // InWindow returns the tokens that were in the sliding window at the last Advance or take.
@@ -67,7 +73,8 @@ func (b *Bucket) InWindow() Milli { return Milli(b.cells.Total()) }
 // CellsHash returns a hash of the sliding window's log of takes, or 0 if the log is empty.
 func (b *Bucket) CellsHash() uint64 { return b.cells.Hash() }
 
-// LastingCellsHash is like CellsHash, but leaves out the takes that expire within the given duration. It returns 0 unless d is a sliding window.
+// LastingCellsHash is like CellsHash, but leaves out the takes that expire within the given
+// duration. It returns 0 unless d is a sliding window.
 func (b *Bucket) LastingCellsHash(d *Definition, after time.Duration) uint64 {
 	if d.Sliding == 0 || b.cells == nil {
 		return 0
@@ -90,7 +97,8 @@ func (b *Bucket) inWindowAt(d *Definition, r Instant) Milli {
 	return Milli(b.cells.Used(d.slidingWindow(), now))
 }
 
-// capLevel reduces the level of the token bucket to at most the capacity minus the tokens in the sliding window.
+// capLevel reduces the level of the token bucket to at most the capacity minus the tokens in the
+// sliding window.
 func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	if d.Sliding == 0 {
 		return level
@@ -98,8 +106,9 @@ func (b *Bucket) capLevel(d *Definition, r Instant, level Milli) Milli {
 	return min(level, d.Capacity-b.inWindowAt(d, r))
 }
 
-// expireCells drops the cells that have left the window, and returns the result of cellTime. If a config edit has turned the limit into a token
-// bucket, the cells stay for the limit's idle time, so that they count again if the edit is reverted.
+// expireCells drops the cells that have left the window, and returns the result of cellTime. If a
+// config edit has turned the limit into a token bucket, the cells stay for the limit's idle time,
+// so that they count again if the edit is reverted.
 func (b *Bucket) expireCells(d *Definition, r Instant) (now time.Duration) {
 	now, known := d.cellTime(r)
 	keptFor := cmp.Or(d.Sliding, time.Duration(d.Idle))
@@ -109,7 +118,8 @@ func (b *Bucket) expireCells(d *Definition, r Instant) (now time.Duration) {
 	return now
 }
 
-// cellWriter returns the ID under which this node writes to the log of takes. That is the ID of this node's slot, or id if the node has no slot yet.
+// cellWriter returns the ID under which this node writes to the log of takes. That is the ID of
+// this node's slot, or id if the node has no slot yet.
 func (b *Bucket) cellWriter(id SlotID) sliding.Writer {
 	if b.own > 0 {
 		id = b.slots[b.own-1].SlotID
@@ -117,7 +127,8 @@ func (b *Bucket) cellWriter(id SlotID) sliding.Writer {
 	return sliding.Writer{Run: uint64(id.Writer), Serial: id.Serial}
 }
 
-// addToCells adds a take to the sliding window's log. The caller has just counted it in this node's slot.
+// addToCells adds a take to the sliding window's log. The caller has just counted it in this node's
+// slot.
 func (b *Bucket) addToCells(d *Definition, now time.Duration, n Milli) {
 	if n == 0 {
 		return
@@ -148,7 +159,8 @@ func (b *Bucket) UndoTake(d *Definition, n Milli, before BeforeTake) {
 	b.Undo(n, before.touched)
 }
 
-// creditNewest gives back up to n of the newest takes in the cells, and returns how much. The bucket must have been advanced.
+// creditNewest gives back up to n of the newest takes in the cells, and returns how much. The
+// bucket must have been advanced.
 func (b *Bucket) creditNewest(d *Definition, n Milli, id SlotID) Milli {
 	if d.Sliding == 0 || b.InWindow() == 0 || n <= 0 {
 		return 0
@@ -167,7 +179,8 @@ func (t PastTake) inCells(now time.Duration) sliding.Take {
 	return sliding.Take{At: min(now, time.Duration(t.At.UnixNano())), Tokens: int64(t.Amount)}
 }
 
-// CreditTake is like Credit, but refunds one particular take from a sliding window. It gives back nothing if the take has left the window.
+// CreditTake is like Credit, but refunds one particular take from a sliding window. It gives back
+// nothing if the take has left the window.
 func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Milli {
 	b.Advance(d, r)
 	now := b.expireCells(d, r)
@@ -189,8 +202,8 @@ func (b *Bucket) CreditTake(d *Definition, r Instant, t PastTake, id SlotID) Mil
 	return given
 }
 
-// RechargeTake reverses a duplicate refund in a sliding window's log of takes, as TakeBack does in the bucket's slots. If t.At is the zero time, it
-// reverses a duplicate credit.
+// RechargeTake reverses a duplicate refund in a sliding window's log of takes, as TakeBack does in
+// the bucket's slots. If t.At is the zero time, it reverses a duplicate credit.
 func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	if b.cells == nil || t.Amount <= 0 {
 		return
@@ -203,11 +216,13 @@ func (b *Bucket) RechargeTake(d *Definition, r Instant, t PastTake, id SlotID) {
 	}
 }
 
-// OmitTake removes a take from the cells of a bucket in a backup, before that is restored. It does not change the token bucket.
+// OmitTake removes a take from the cells of a bucket in a backup, before that is restored. It does
+// not change the token bucket.
 func (b *Bucket) OmitTake(t PastTake) { b.cells.Omit(t.inCells(time.Duration(maxInstant))) }
 
-// SlidingWaits returns how long it takes until a sliding window has room for an amount, and until it is empty, if nothing else is taken
-// meanwhile. r is the present reading. An amount above the capacity stands for several takes in a row, each of which is made as early as possible.
+// SlidingWaits returns how long it takes until a sliding window has room for an amount, and until
+// it is empty, if nothing else is taken meanwhile. r is the present reading. An amount above the
+// capacity stands for several takes in a row, each of which is made as early as possible.
 func (b *Bucket) SlidingWaits(d *Definition, r Instant, amount Milli) (fits, empty time.Duration) {
 	if d.Capacity == 0 || amount <= 0 {
 		return 0, 0
@@ -232,8 +247,8 @@ func (b *Bucket) untilRefilled(d *Definition, r Instant, amount Milli) time.Dura
 	return d.Rate.Time(d.Rate.Fill(0, max(r, b.Mark))+amount) - time.Duration(r)
 }
 
-// joinCells merges a peer's log of takes, which may be nil. Unlike the slots, the log is merged even if compaction has put the two copies of the
-// bucket in different generations.
+// joinCells merges a peer's log of takes, which may be nil. Unlike the slots, the log is merged
+// even if compaction has put the two copies of the bucket in different generations.
 func (b *Bucket) joinCells(theirs *sliding.Log) (learned, lacks bool) {
 	if theirs.IsEmpty() {
 		return false, !b.cells.IsEmpty()
@@ -247,5 +262,6 @@ func (b *Bucket) joinCells(theirs *sliding.Log) (learned, lacks bool) {
 // CopyCells merges the cells of o into b.
 func (b *Bucket) CopyCells(o *Bucket) { b.joinCells(o.cells) }
 
-// CellBytes returns the heap that the cells of a bucket's sliding window need. It is for use within this module.
+// CellBytes returns the heap that the cells of a bucket's sliding window need. It is for use within
+// this module.
 func CellBytes(b *Bucket) int64 { return b.cells.Bytes() }

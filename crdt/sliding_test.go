@@ -29,7 +29,8 @@ func (l exactLog) since(start time.Duration) (sum Milli) {
 	return sum
 }
 
-// slidingPlayer takes from one bucket. Its refill clock only moves once per tick, and its time of day is exact.
+// slidingPlayer takes from one bucket. Its refill clock only moves once per tick, and its time of
+// day is exact.
 type slidingPlayer struct {
 	*testing.T
 	d      *Definition

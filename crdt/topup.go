@@ -2,13 +2,15 @@ package crdt
 
 import "cmp"
 
-// A top-up allows a key to use more than the capacity of a quota, until the window ends. It is stored as a credit in a separate slot. A node that
-// does not support top-ups therefore sees a lower usage, and allows the same amount.
+// A top-up allows a key to use more than the capacity of a quota, until the window ends. It is
+// stored as a credit in a separate slot. A node that does not support top-ups therefore sees a
+// lower usage, and allows the same amount.
 
 // topUps is the bit that is set in the serial of a slot that holds top-ups.
 const topUps = 1 << 31
 
-// TopUp adds a top-up of n to the current window, at reading r. id is the slot ID that would be passed to Take.
+// TopUp adds a top-up of n to the current window, at reading r. id is the slot ID that would be
+// passed to Take.
 func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Advance(d, r)
 	id = b.inPeriod(id)
@@ -17,7 +19,8 @@ func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Touched = b.Mark
 }
 
-// Opener returns the slot's ID without the top-up bit. For a top-up slot, that is the ID under which the same writer records takes.
+// Opener returns the slot's ID without the top-up bit. For a top-up slot, that is the ID under
+// which the same writer records takes.
 func (s *Slot) Opener() SlotID { return SlotID{s.Writer, s.Serial &^ topUps} }
 
 // ToppedUp returns the sum of all top-ups in this window.
@@ -30,7 +33,8 @@ func (b *Bucket) ToppedUp() (sum Milli) {
 	return sum
 }
 
-// left returns the amount that may be taken, given sum, which is the refill plus all credits minus all takes.
+// left returns the amount that may be taken, given sum, which is the refill plus all credits minus
+// all takes.
 func (b *Bucket) left(d *Definition, sum Milli) Milli {
 	left := d.Capacity - d.Withheld
 	if sum <= 0 && d.Withheld == 0 {
@@ -43,7 +47,8 @@ func (b *Bucket) left(d *Definition, sum Milli) Milli {
 	return left + min(more, sum)
 }
 
-// keepTopUps copies the top-ups into a new generation. Nodes that begin the same generation choose the same slot, so that the top-ups count once.
+// keepTopUps copies the top-ups into a new generation. Nodes that begin the same generation choose
+// the same slot, so that the top-ups count once.
 func (b *Bucket) keepTopUps(old *Bucket) {
 	var first *Slot
 	for i := range old.slots {

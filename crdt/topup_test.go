@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Nodes top up and take from one quota, compact it at random times, and then exchange their buckets. The level must be the capacity plus all top-ups
-// minus the usage. The next window starts with only the capacity.
+// Nodes top up and take from one quota, compact it at random times, and then exchange their
+// buckets. The level must be the capacity plus all top-ups minus the usage. The next window starts
+// with only the capacity.
 func TestTopUpsCountOnceAndForOneWindow(t *testing.T) {
 	seeds.Run(t, 200, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -77,8 +78,8 @@ func TestATopUpIsDividedByAPartition(t *testing.T) {
 	}
 }
 
-// Two nodes refund the same 60 tokens, and TakeBack corrects the duplicate. The result must be the same whether or not a take has discarded the
-// surplus in between.
+// Two nodes refund the same 60 tokens, and TakeBack corrects the duplicate. The result must be the
+// same whether or not a take has discarded the surplus in between.
 func TestTakingBackADoubleRefund(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
 	for _, discard := range []bool{false, true} {

@@ -2,7 +2,8 @@ package crdt
 
 import "testing"
 
-// A request to a group takes from several buckets, and undoes those takes if one of the limits denies it.
+// A request to a group takes from several buckets, and undoes those takes if one of the limits
+// denies it.
 func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 	d, id := terms(10*Token, rate(t, "1")), SlotID{1, 1}
 	for name, before := range map[string]func(b *Bucket){
@@ -68,7 +69,8 @@ func TestACreditRefillsTheBucketFirst(t *testing.T) {
 	}
 }
 
-// Concurrent credits on two nodes can lift a bucket above its capacity. A refill must not remove that surplus, because Filled may only grow.
+// Concurrent credits on two nodes can lift a bucket above its capacity. A refill must not remove
+// that surplus, because Filled may only grow.
 func TestARefillLowersNoBucket(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)

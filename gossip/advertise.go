@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/go-sockaddr"
 )
 
-// advertised returns the address and port at which peers reach the node, or "" and 0 to use the listening address and port. A node that listens on all
-// interfaces prefers a private address, because nodes in one network should not communicate over the internet.
+// advertised returns the address and port at which peers reach the node, or "" and 0 to use the
+// listening address and port. A node that listens on all interfaces prefers a private address,
+// because nodes in one network should not communicate over the internet.
 func (c *Config) advertised(ctx context.Context) (addr string, port int, err error) {
 	if c.advertisesName() { // see chooseAddress
 		return "", 0, nil
@@ -50,7 +51,8 @@ func bindsAll(hostport string) bool {
 	return err == nil && (host == "" || net.ParseIP(host).IsUnspecified())
 }
 
-// public returns the first address that others can reach. It prefers IPv4, as not every listener has IPv6.
+// public returns the first address that others can reach. It prefers IPv4, as not every listener
+// has IPv6.
 func public(all []net.Addr, ipv6 bool) (found string, err error) {
 	for _, a := range all {
 		net, ok := a.(*net.IPNet)

@@ -14,8 +14,9 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// A host name in Config.Advertise may resolve to an address that does not lead to this node, so the node tests an address before it announces it.
-// DESIGN.md has the rules. All of this runs on the joiner's goroutine until the node has joined, and on that of keepEntry afterwards.
+// A host name in Config.Advertise may resolve to an address that does not lead to this node, so the
+// node tests an address before it announces it. DESIGN.md has the rules. All of this runs on the
+// joiner's goroutine until the node has joined, and on that of keepEntry afterwards.
 
 const (
 	recheckEvery    = 2 * time.Second  // interval between checks of the name while no peer reaches the node
@@ -31,7 +32,8 @@ func (c *Config) advertisesName() bool {
 	return host != "" && err != nil
 }
 
-// checkName returns an error if the advertised name is invalid or does not exist. An outage of DNS is not an error, because the node waits for its end.
+// checkName returns an error if the advertised name is invalid or does not exist. An outage of DNS
+// is not an error, because the node waits for its end.
 func (g *Gossip) checkName(ctx context.Context) error {
 	if !g.cfg.advertisesName() || g.cfg.AwaitAdvertise {
 		return nil
@@ -43,7 +45,8 @@ func (g *Gossip) checkName(ctx context.Context) error {
 	return fmt.Errorf("gossip: advertise address: %w", err)
 }
 
-// awaitAddress returns once the node has an address that it may announce, or ctx ends. It reports whether there was none at first.
+// awaitAddress returns once the node has an address that it may announce, or ctx ends. It reports
+// whether there was none at first.
 func (r *runner) awaitAddress(ctx context.Context) (waited bool) {
 	for r.g.cfg.advertisesName() && !r.checkAddress(ctx) && sleep(ctx, resolveEvery) {
 		waited = true
@@ -51,7 +54,8 @@ func (r *runner) awaitAddress(ctx context.Context) (waited bool) {
 	return waited
 }
 
-// checkAddress resolves the advertised name again, unless a peer reaches the node. It reports whether the node may announce its address.
+// checkAddress resolves the advertised name again, unless a peer reaches the node. It reports
+// whether the node may announce its address.
 func (r *runner) checkAddress(ctx context.Context) bool {
 	v, old := r.view(), r.ml.Load()
 	var err error
@@ -79,7 +83,8 @@ func (r *runner) explain(why string) {
 	}
 }
 
-// chooseAddress moves the node to the best address of its name. If it returns an error, the node's address is unchanged.
+// chooseAddress moves the node to the best address of its name. If it returns an error, the node's
+// address is unchanged.
 func (r *runner) chooseAddress(ctx context.Context) error {
 	current, err := netip.ParseAddrPort(r.addr())
 	if err != nil {
@@ -133,7 +138,8 @@ func (r *runner) chooseAddress(ctx context.Context) error {
 	return errors.Join(cause, r.moveTo(current, !hasAddress))
 }
 
-// peerAddresses returns the addresses of the other members and of the seeds, in random order. Those of seeds may lead to this node.
+// peerAddresses returns the addresses of the other members and of the seeds, in random order. Those
+// of seeds may lead to this node.
 func (r *runner) peerAddresses(ctx context.Context) (addrs []netip.AddrPort) {
 	for _, e := range resolveSeeds(ctx, r.g.Seeds()) {
 		addrs = append(addrs, e.addrs...)
@@ -149,8 +155,9 @@ func (r *runner) peerAddresses(ctx context.Context) (addrs []netip.AddrPort) {
 	return addrs
 }
 
-// withoutLoopback drops the loopback addresses, unless all peers are on loopback too. If that leaves none, it returns the address from which this
-// node reaches a peer, and cause says what to do if that does not work either.
+// withoutLoopback drops the loopback addresses, unless all peers are on loopback too. If that
+// leaves none, it returns the address from which this node reaches a peer, and cause says what to
+// do if that does not work either.
 func (r *runner) withoutLoopback(resolved, peers []netip.AddrPort) (addrs []netip.AddrPort, cause error) {
 	isLoopback := func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }
 	remote := slices.DeleteFunc(slices.Clone(peers), isLoopback)
@@ -203,8 +210,9 @@ func (r *runner) identifyAll(ctx context.Context, addrs []netip.AddrPort) map[re
 	return groups
 }
 
-// identify finds out who accepts connections at a. It sends a call response that is addressed to this process, which any other node ignores.
-// A ping would not do, because its answer goes to the advertised address.
+// identify finds out who accepts connections at a. It sends a call response that is addressed to
+// this process, which any other node ignores. A ping would not do, because its answer goes to the
+// advertised address.
 func (r *runner) identify(ctx context.Context, a netip.AddrPort) reply {
 	self := r.g.cfg.Writer
 	id, arrived := r.calls.begin(self)
@@ -230,7 +238,8 @@ func (r *runner) identify(ctx context.Context, a netip.AddrPort) reply {
 	}
 }
 
-// isReachedBy reports whether one of the peers answers a ping. They send the answer to this node's advertised address.
+// isReachedBy reports whether one of the peers answers a ping. They send the answer to this node's
+// advertised address.
 func (r *runner) isReachedBy(ctx context.Context, peers []netip.AddrPort) bool {
 	answers := make(chan bool, len(peers))
 	for _, a := range peers {

@@ -57,7 +57,8 @@ func (c *cluster) reachedAt(n *node, addr string) {
 	})
 }
 
-// waits checks that n stays out of the cluster for a minute, for this reason, and that the roster of the first node does not change.
+// waits checks that n stays out of the cluster for a minute, for this reason, and that the roster
+// of the first node does not change.
 func (c *cluster) waits(n *node, why string) {
 	c.t.Helper()
 	roster := c.nodes[0].View().Roster

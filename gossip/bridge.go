@@ -8,8 +8,9 @@ import (
 	"slices"
 )
 
-// localBridge matches the name and address of the bridges that Docker, Podman and libvirt create by default. Other machines have the same addresses. A
-// docker0 with another network may be routed, as under flannel.
+// localBridge matches the name and address of the bridges that Docker, Podman and libvirt create by
+// default. Other machines have the same addresses. A docker0 with another network may be routed, as
+// under flannel.
 var localBridge = regexp.MustCompile(`^(docker0 172\.17\.0\.1/16|(br-[0-9a-f]{12}|docker_gwbridge) .*|(cni-)?podman0 10\.88\.0\.1/16|virbr0 192\.168\.122\.1/24)$`)
 
 // ownAddresses maps this machine's addresses to their interfaces, such as "docker0 172.17.0.1/16".
@@ -34,8 +35,8 @@ func (own ownAddresses) isBridge(a netip.Addr) bool {
 	return localBridge.MatchString(own[a])
 }
 
-// avoidBridge returns ip, unless that belongs to a local bridge and a seed is on another machine. Then it returns the address from which this machine
-// reaches that seed.
+// avoidBridge returns ip, unless that belongs to a local bridge and a seed is on another machine.
+// Then it returns the address from which this machine reaches that seed.
 func (c *Config) avoidBridge(ctx context.Context, ip string) string {
 	own := listOwnAddresses()
 	if a, err := netip.ParseAddr(ip); err != nil || !own.isBridge(a) {
@@ -47,7 +48,8 @@ func (c *Config) avoidBridge(ctx context.Context, ip string) string {
 	return ip
 }
 
-// sourceForRemote returns the address from which this machine reaches a seed that is neither on it nor in one of its containers. It prefers IPv4.
+// sourceForRemote returns the address from which this machine reaches a seed that is neither on it
+// nor in one of its containers. It prefers IPv4.
 func (own ownAddresses) sourceForRemote(seeds []seed, route func(netip.AddrPort) (netip.Addr, bool)) (netip.Addr, bool) {
 	var addrs []netip.AddrPort
 	for _, e := range seeds {

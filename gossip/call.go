@@ -12,10 +12,12 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// Method selects the Handler of a call. Method 0 is reserved for this package, which uses it to ask for versions.
+// Method selects the Handler of a call. Method 0 is reserved for this package, which uses it to ask
+// for versions.
 type Method uint8
 
-// Handler answers a member's request. It runs on a goroutine of its own, and may get the same request more than once.
+// Handler answers a member's request. It runs on a goroutine of its own, and may get the same
+// request more than once.
 type Handler func(request []byte) (response []byte, err error)
 
 const (
@@ -46,8 +48,9 @@ type calls struct {
 // callID identifies a call by the other node's writer ID and the number that the caller gave the call.
 type callID struct{ writer, id uint64 }
 
-// Call sends a request to another member, and waits for the response until ctx ends. Lost packets are resent. If the member has announced a version
-// below CallsSince, nothing is sent and the call fails at once. If its version is not known yet, Call waits up to two seconds for the announcement.
+// Call sends a request to another member, and waits for the response until ctx ends. Lost packets
+// are resent. If the member has announced a version below CallsSince, nothing is sent and the call
+// fails at once. If its version is not known yet, Call waits up to two seconds for the announcement.
 func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []byte) ([]byte, error) {
 	r := g.runner.Load()
 	switch {
@@ -191,7 +194,8 @@ func (r *runner) receiveRequest(m callMessage) {
 	c.bytes += len(m.body)
 	r.wg.Go(func() {
 		response := r.handle(m)
-		// The caller does not resend a request that came by stream, so the response must use a reliable stream too.
+		// The caller does not resend a request that came by stream, so the response must use a
+		// reliable stream too.
 		_ = r.sendCall(members[from], response.encode(), max(len(m.body), len(response.body)) > maxCallPacket)
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 
 const echo, fail gossip.Method = 1, 2
 
-// answering returns an option that enables encryption and installs the test handlers. Calls of echo are counted in requests.
+// answering returns an option that enables encryption and installs the test handlers. Calls of echo
+// are counted in requests.
 func answering(requests *atomic.Int32) func(*gossip.Config) {
 	return func(cfg *gossip.Config) {
 		cfg.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)}

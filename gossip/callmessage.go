@@ -2,7 +2,8 @@ package gossip
 
 import "encoding/binary"
 
-// callMessage is a request or a response. Its first byte distinguishes it from a protocol frame. Integers are big endian.
+// callMessage is a request or a response. Its first byte distinguishes it from a protocol frame.
+// Integers are big endian.
 //
 //	┌──────┬────────┬─────────────────────┬───────────────────────┬────────┬──────┬─────────────┐
 //	│ type │ method │ sender's writer (8) │ receiver's writer (8) │ id (8) │ body │ CRC-32C (4) │

@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// A node that has founded a cluster cannot prove that no other cluster exists. It can only make sure that it would have discovered one: either most of
-// its seeds have answered, or it has no seeds, and any node that lists it as a seed has had time to probe it.
+// A node that has founded a cluster cannot prove that no other cluster exists. It can only make
+// sure that it would have discovered one: either most of its seeds have answered, or it has no
+// seeds, and any node that lists it as a seed has had time to probe it.
 
 const (
 	probeEvery   = 400 * time.Millisecond  // interval between probes of a seed address at which no node is known
@@ -54,10 +55,12 @@ func (s *search) noteAnswer(a netip.AddrPort) {
 	s.answeredAt[a] = time.Now()
 }
 
-// Seeds returns the join list: Config.Seeds, or what SetSeeds has replaced it with. The caller must not change it.
+// Seeds returns the join list: Config.Seeds, or what SetSeeds has replaced it with. The caller must
+// not change it.
 func (g *Gossip) Seeds() []string { return *g.seeds.Load() }
 
-// SetSeeds replaces the join list. The node contacts the new entries, and no longer waits for those that are gone.
+// SetSeeds replaces the join list. The node contacts the new entries, and no longer waits for those
+// that are gone.
 func (g *Gossip) SetSeeds(seeds []string) {
 	g.seeds.Store(new(slices.Clone(seeds)))
 	select {
@@ -66,8 +69,8 @@ func (g *Gossip) SetSeeds(seeds []string) {
 	}
 }
 
-// setSeeds records the latest addresses of the seeds. It forgets the answers that arrived before the given time, and those from addresses that are no
-// longer listed.
+// setSeeds records the latest addresses of the seeds. It forgets the answers that arrived before
+// the given time, and those from addresses that are no longer listed.
 func (s *search) setSeeds(seeds []seed, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,8 +85,8 @@ func (s *search) setSeeds(seeds []seed, since time.Time) {
 	maps.DeleteFunc(s.answeredAt, func(a netip.AddrPort, at time.Time) bool { return unlisted(a) || at.Before(since) })
 }
 
-// probe pings the seeds at which no node is known, and joins those that answer, until ctx ends. A seed that has lost its disk and has no join list
-// learns of its cluster only in this way.
+// probe pings the seeds at which no node is known, and joins those that answer, until ctx ends. A
+// seed that has lost its disk and has no join list learns of its cluster only in this way.
 func (j *joiner) probe(ctx context.Context) {
 	var seeds []seed
 	var resolvedAt, leftAt time.Time
@@ -133,8 +136,8 @@ func resolveSeeds(ctx context.Context, names []string) []seed {
 	return seeds
 }
 
-// probeAddress joins the node at an address, and finds out whether that node is this one. Comparing addresses is not enough, because a node may advertise
-// another address than the one in the join list.
+// probeAddress joins the node at an address, and finds out whether that node is this one. Comparing
+// addresses is not enough, because a node may advertise another address than the one in the join list.
 func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 	s := &j.search
 	s.mu.Lock()
@@ -159,7 +162,8 @@ func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 	s.isSelf[a] = self || s.isSelf[a]
 }
 
-// ping reports whether a node with this memberlist name answers at a. An empty name matches any node. It returns false as soon as ctx ends.
+// ping reports whether a node with this memberlist name answers at a. An empty name matches any
+// node. It returns false as soon as ctx ends.
 func (r *runner) ping(ctx context.Context, name string, a netip.AddrPort) bool {
 	answered := make(chan bool, 1)
 	go func() {
@@ -183,7 +187,8 @@ const (
 	fromPeer
 )
 
-// replies returns a function that looks up who has answered at an address, and the number of other live nodes.
+// replies returns a function that looks up who has answered at an address, and the number of other
+// live nodes.
 func (r *runner) replies() (of func(netip.AddrPort) reply, peers int) {
 	live, s := r.liveNodes(), &r.search
 	delete(live, memberName(r.g.cfg.Node, r.g.cfg.Writer))
@@ -223,8 +228,9 @@ func (r *runner) unanswered(seeds []seed) (addrs []netip.AddrPort) {
 	return addrs
 }
 
-// Searching returns the reason why a cluster may exist that this node has not discovered, or "" if it would have discovered one by now. In the latter
-// case, every node that it has contacted is a member in the View.
+// Searching returns the reason why a cluster may exist that this node has not discovered, or "" if
+// it would have discovered one by now. In the latter case, every node that it has contacted is a
+// member in the View.
 func (g *Gossip) Searching() (why string) {
 	const looking = "it is still looking for other nodes"
 	if g.Addr() == "" {
@@ -260,9 +266,11 @@ func (g *Gossip) Searching() (why string) {
 	return ""
 }
 
-// judgeSeeds returns an explanation if too few seeds have answered, or else "". More than half of all addresses must have answered, counting this
-// node, and so must more than half of the addresses of each name that resolves to several. peers is the number of other live nodes. It caps the count
-// of answers, because one node can have several addresses. namesOthers reports whether the seeds include anything but this node.
+// judgeSeeds returns an explanation if too few seeds have answered, or else "". More than half of
+// all addresses must have answered, counting this node, and so must more than half of the addresses
+// of each name that resolves to several. peers is the number of other live nodes. It caps the count
+// of answers, because one node can have several addresses. namesOthers reports whether the seeds
+// include anything but this node.
 func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (why string, namesOthers bool) {
 	others := map[netip.AddrPort]reply{}
 	var silent []string
@@ -298,7 +306,8 @@ func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (wh
 	return "", len(others) > 0
 }
 
-// bestFamily returns the IPv4 or the IPv6 addresses of a name, whichever have answered more. Each node of a dual-stack name has one of both.
+// bestFamily returns the IPv4 or the IPv6 addresses of a name, whichever have answered more. Each
+// node of a dual-stack name has one of both.
 func bestFamily(addrs []netip.AddrPort, replyOf func(netip.AddrPort) reply) (best []netip.AddrPort, answered int) {
 	for _, is4 := range []bool{true, false} {
 		family := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return a.Addr().Is4() != is4 })

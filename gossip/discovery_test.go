@@ -7,7 +7,8 @@ import (
 )
 
 func TestMostOfTheJoinListMustAnswer(t *testing.T) {
-	// The address determines who answers: 10.0.0.x is this node, 10.0.1.x and fd01:: are peers, and no other address answers.
+	// The address determines who answers: 10.0.0.x is this node, 10.0.1.x and fd01:: are peers, and
+	// no other address answers.
 	replyOf := func(a netip.AddrPort) reply {
 		switch text := a.Addr().String(); {
 		case strings.HasPrefix(text, "10.0.0."):

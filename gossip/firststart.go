@@ -37,7 +37,8 @@ func (j *joiner) awaitVoters(ctx context.Context) (waited bool) {
 	return waited
 }
 
-// candidate is another node that may vote, and that memberlist considers alive. TCP is enough for that, but members also need UDP.
+// candidate is another node that may vote, and that memberlist considers alive. TCP is enough for
+// that, but members also need UDP.
 type candidate struct {
 	name string // memberlist's
 	addr string
@@ -86,8 +87,8 @@ func (p *pingResults) record(c candidate, isAnswered bool) {
 	}
 }
 
-// voterCount says which voters a node without a cluster has met. A voter has been met once it has answered a ping, which proves that UDP works in
-// both directions. Nodes of all releases answer pings.
+// voterCount says which voters a node without a cluster has met. A voter has been met once it has
+// answered a ping, which proves that UDP works in both directions. Nodes of all releases answer pings.
 type voterCount struct {
 	wanted  int         // Config.Voters; 0: the node need not meet anybody
 	met     []string    // node names, including this node's
@@ -95,7 +96,8 @@ type voterCount struct {
 	silent  []candidate // they have answered no ping
 }
 
-// isMajority reports whether the voters that have met, and others, are enough to start a cluster. New nodes then cannot start two.
+// isMajority reports whether the voters that have met, and others, are enough to start a cluster.
+// New nodes then cannot start two.
 func (c voterCount) isMajority(others []candidate) bool {
 	names := slices.Clone(c.met)
 	for _, o := range others {
@@ -105,7 +107,8 @@ func (c voterCount) isMajority(others []candidate) bool {
 	return c.wanted == 0 || 2*len(slices.Compact(names)) > c.wanted
 }
 
-// countVoters returns the zero value if the node knows a voter of a cluster. Members that never vote are neither counted nor a cluster to join.
+// countVoters returns the zero value if the node knows a voter of a cluster. Members that never
+// vote are neither counted nor a cluster to join.
 func (j *joiner) countVoters(v *View) voterCount {
 	cfg := &j.g.cfg
 	if cfg.Voters == nil || cfg.Voters() == 0 || slices.ContainsFunc(v.Known, func(m Member) bool { return !m.NonVoter }) {
@@ -131,7 +134,8 @@ func (j *joiner) countVoters(v *View) voterCount {
 	return count
 }
 
-// pingAll pings in the background, so that the answers arrive while findCluster waits for its second look at the seeds.
+// pingAll pings in the background, so that the answers arrive while findCluster waits for its
+// second look at the seeds.
 func (j *joiner) pingAll(ctx context.Context, candidates []candidate) {
 	for _, c := range candidates {
 		j.wg.Go(func() {
@@ -141,7 +145,8 @@ func (j *joiner) pingAll(ctx context.Context, candidates []candidate) {
 	}
 }
 
-// awaitPing waits for a ping to end if too few voters have answered so far, and reports whether that was so.
+// awaitPing waits for a ping to end if too few voters have answered so far, and reports whether
+// that was so.
 func (j *joiner) awaitPing(ctx context.Context, v *View) (waited bool) {
 	if j.countVoters(v).isMajority(nil) {
 		return false
@@ -154,7 +159,8 @@ func (j *joiner) awaitPing(ctx context.Context, v *View) (waited bool) {
 	return true
 }
 
-// lowerNameAnswers is like lowerNameLive, but ignores nodes that have answered no ping, as they may be unable to start the cluster.
+// lowerNameAnswers is like lowerNameLive, but ignores nodes that have answered no ping, as they may
+// be unable to start the cluster.
 func (j *joiner) lowerNameAnswers() bool {
 	for name, addr := range j.liveNodes() {
 		if nodeName(name) < j.g.cfg.Node && j.pings.of(candidate{name, addr}) != pingUnanswered {
@@ -164,7 +170,8 @@ func (j *joiner) lowerNameAnswers() bool {
 	return false
 }
 
-// tooFewMet says why the node cannot start a cluster even if all pending pings are answered, or returns "".
+// tooFewMet says why the node cannot start a cluster even if all pending pings are answered, or
+// returns "".
 func (j *joiner) tooFewMet(c voterCount) string {
 	if c.isMajority(c.pending) {
 		return ""

@@ -34,7 +34,8 @@ func (c *cluster) startVoters() {
 	}
 }
 
-// hasOneFounder waits until all nodes are in sync, and checks that they did not get there by merging clusters.
+// hasOneFounder waits until all nodes are in sync, and checks that they did not get there by
+// merging clusters.
 func (c *cluster) hasOneFounder() {
 	c.t.Helper()
 	c.whole(len(c.nodes))

@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// exampleKey used to appear in the documentation, and users copied it from there, so CheckKey rejects it.
+// exampleKey used to appear in the documentation, and users copied it from there, so CheckKey
+// rejects it.
 const exampleKey = "0123456789abcdef0123456789abcdef"
 
 // CheckKey returns an error if k is not a usable encryption key.
@@ -23,9 +24,9 @@ func CheckKey(k []byte) error {
 	return nil
 }
 
-// SetKeys replaces the keys: the first one encrypts from now on, all decrypt. To rotate keys without losing a packet, first add the new key
-// behind the old one on all nodes, then put it first, then remove the old one. Encryption itself is switched on or off by restarts:
-// see Encryption.
+// SetKeys replaces the keys: the first one encrypts from now on, all decrypt. To rotate keys
+// without losing a packet, first add the new key behind the old one on all nodes, then put it
+// first, then remove the old one. Encryption itself is switched on or off by restarts: see Encryption.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	g.keysMu.Lock()
 	defer g.keysMu.Unlock()
@@ -42,9 +43,10 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 
 // setKeys replaces the keys in ring, and makes keys[0] the primary key.
 //
-// Unless it removes the last key, memberlist's RemoveKey shifts keys in an array that other goroutines read. So setKeys first moves the keys that stay
-// to the front, and then removes the others from the end. If no key is removed, only keys[0] is ever made primary, because peers may not have the
-// other keys yet.
+// Unless it removes the last key, memberlist's RemoveKey shifts keys in an array that other
+// goroutines read. So setKeys first moves the keys that stay to the front, and then removes the
+// others from the end. If no key is removed, only keys[0] is ever made primary, because peers may
+// not have the other keys yet.
 func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	for _, k := range keys {
 		if err := ring.AddKey(k); err != nil {

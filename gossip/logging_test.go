@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A normal shutdown logs no warning, on the stopping node or on its peers. A network that refuses packets does cause a warning.
+// A normal shutdown logs no warning, on the stopping node or on its peers. A network that refuses
+// packets does cause a warning.
 func TestAnOrdinaryStopIsNotWarnedOf(t *testing.T) {
 	log := new(bytes.Buffer)
 	w := logWriter{&Gossip{cfg: Config{Logger: slog.New(slog.NewTextHandler(log, nil))}}}

@@ -28,7 +28,8 @@ const (
 	resolveTimeout = 2 * time.Second
 )
 
-// endpoint is a memberlist and the address that it advertises. memberlist cannot change that address, so moveTo replaces both.
+// endpoint is a memberlist and the address that it advertises. memberlist cannot change that
+// address, so moveTo replaces both.
 type endpoint struct {
 	list   *memberlist.Memberlist // not embedded, or every package that reaches runner.ml would compile wrappers for its methods
 	addr   string
@@ -130,7 +131,8 @@ func (r *runner) moveTo(a netip.AddrPort, hidden bool) error {
 	return old.list.Shutdown()
 }
 
-// announcedVersion parses the version in another node's metadata, or returns 0. See metadata.go for the format.
+// announcedVersion parses the version in another node's metadata, or returns 0. See metadata.go for
+// the format.
 func announcedVersion(meta []byte) int {
 	number, _, _ := strings.Cut(string(meta), " ")
 	n, err := strconv.ParseUint(number, 10, 16)
@@ -218,7 +220,8 @@ func (r *runner) liveNode(node string, writer uint64) (liveNode, bool) {
 	return n, ok
 }
 
-// liveNodes returns the names and addresses of all live nodes, this one included. (memberlist's own Members races with its updates.)
+// liveNodes returns the names and addresses of all live nodes, this one included. (memberlist's own
+// Members races with its updates.)
 func (r *runner) liveNodes() map[string]string {
 	r.liveMu.Lock()
 	defer r.liveMu.Unlock()
@@ -229,8 +232,8 @@ func (r *runner) liveNodes() map[string]string {
 	return addrs
 }
 
-// memberName returns the name of a node within memberlist. It includes the writer ID and so changes with each start, because memberlist rejects a
-// known name on a new port for most of a minute.
+// memberName returns the name of a node within memberlist. It includes the writer ID and so changes
+// with each start, because memberlist rejects a known name on a new port for most of a minute.
 func memberName(node string, writer uint64) string { return fmt.Sprintf("%s-%016x", node, writer) }
 
 // nodeName extracts the node's name from a result of memberName.

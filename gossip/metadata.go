@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// A node's metadata in memberlist is its Version in decimal, and then, if there is any, a space and the text of Config.Metadata. All releases skip that
-// text. It travels when a node joins and when it changes, and adds nothing to frames.
+// A node's metadata in memberlist is its Version in decimal, and then, if there is any, a space and
+// the text of Config.Metadata. All releases skip that text. It travels when a node joins and when
+// it changes, and adds nothing to frames.
 
 // maxMetadata leaves room for the version within memberlist.MetaMaxSize.
 const maxMetadata = 256
 
-// Metadata returns what the member's Config.Metadata last returned. It is "" if the member is down, or its release has none. It is for use within this
-// module.
+// Metadata returns what the member's Config.Metadata last returned. It is "" if the member is down,
+// or its release has none. It is for use within this module.
 func (g *Gossip) Metadata(m Member) string {
 	r := g.runner.Load()
 	if r == nil {
@@ -47,7 +48,8 @@ func (r *runner) readMetadata() (text string) {
 	return text
 }
 
-// announceMetadata spreads a change. It compares with memberlist's own record, because memberlist drops an update that coincides with a refutation.
+// announceMetadata spreads a change. It compares with memberlist's own record, because memberlist
+// drops an update that coincides with a refutation.
 func (r *runner) announceMetadata() {
 	text, ml := r.readMetadata(), r.ml.Load()
 	self, isLive := r.liveNode(r.g.cfg.Node, r.g.cfg.Writer)

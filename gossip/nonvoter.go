@@ -10,10 +10,12 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// NonVoterWriter returns the writer ID for a node process that never votes. See [protocol.NonVoterWriter].
+// NonVoterWriter returns the writer ID for a node process that never votes. See
+// [protocol.NonVoterWriter].
 func NonVoterWriter(node string, random uint32) uint64 { return protocol.NonVoterWriter(node, random) }
 
-// tooOld returns the comma-separated names of the running nodes that this node ignores because of their version. Only a non-voter ignores any.
+// tooOld returns the comma-separated names of the running nodes that this node ignores because of
+// their version. Only a non-voter ignores any.
 func (r *runner) tooOld() string {
 	r.liveMu.Lock()
 	live := maps.Clone(r.live)
@@ -30,7 +32,8 @@ func (r *runner) tooOld() string {
 	return strings.Join(slices.Compact(names), ", ")
 }
 
-// awaitUpgrade keeps a non-voter out of the roster while older nodes are running, as they would count it as a missing member.
+// awaitUpgrade keeps a non-voter out of the roster while older nodes are running, as they would
+// count it as a missing member.
 func (j *joiner) awaitUpgrade(ctx context.Context) {
 	defer j.notJoining.Store(nil)
 	for said := ""; ctx.Err() == nil; {

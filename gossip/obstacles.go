@@ -22,7 +22,8 @@ const (
 	pingTries            = 3
 )
 
-// Obstacle is what a node has observed at one address. It may be harmless, as at a spare address in the join list. It is for use within this module.
+// Obstacle is what a node has observed at one address. It may be harmless, as at a spare address in
+// the join list. It is for use within this module.
 type Obstacle struct {
 	Cause string // such as "other_key"; a later release may change the set of causes
 	Addr  string // IP address and port; only the IP address of a node that has contacted this one; "" if Name does not resolve
@@ -32,7 +33,8 @@ type Obstacle struct {
 	Advertised string // with "peer_address" and "own_address": the address that does not work
 }
 
-// The causes of an Obstacle. Package findings has the words for each. It matches the values, so that these names need not be public.
+// The causes of an Obstacle. Package findings has the words for each. It matches the values, so
+// that these names need not be public.
 const (
 	causeSilent       = "silent"        // nothing responds at an address in the join list
 	causeUnresolved   = "unresolved"    // a name in the join list has no address
@@ -80,7 +82,8 @@ func (e *evidence) current() map[string]observation {
 	return maps.Clone(e.byAddr)
 }
 
-// noteRefusal records that memberlist has refused a packet or stream from an address. One without a cluster name, as from a port scan, is ignored.
+// noteRefusal records that memberlist has refused a packet or stream from an address. One without a
+// cluster name, as from a port scan, is ignored.
 func (r *runner) noteRefusal(why protocol.Drop, line, from string) {
 	source, err := netip.ParseAddrPort(from)
 	if err != nil {
@@ -160,7 +163,8 @@ func (r *runner) pingOften(ctx context.Context, name string, a netip.AddrPort) b
 	return false
 }
 
-// misplacedAt returns the node that responds at a, and the address that it advertises, if it does not respond there.
+// misplacedAt returns the node that responds at a, and the address that it advertises, if it does
+// not respond there.
 func (r *runner) misplacedAt(ctx context.Context, a netip.AddrPort) (node, advertised string) {
 	nodes := r.liveNodes()
 	for _, m := range r.g.View().Members {
@@ -181,8 +185,8 @@ func (r *runner) misplacedAt(ctx context.Context, a netip.AddrPort) (node, adver
 	return "", ""
 }
 
-// isPrivateTo reports whether this node advertises a private address that peer is unlikely to reach: the peer has a public address, or this machine
-// reaches it through another network.
+// isPrivateTo reports whether this node advertises a private address that peer is unlikely to
+// reach: the peer has a public address, or this machine reaches it through another network.
 func (r *runner) isPrivateTo(peer netip.AddrPort) bool {
 	own, err := netip.ParseAddrPort(r.addr())
 	if err != nil || !own.Addr().IsPrivate() {
@@ -196,7 +200,8 @@ func (r *runner) isPrivateTo(peer netip.AddrPort) bool {
 	return ok && toSelf == own.Addr() && toPeer != own.Addr()
 }
 
-// heardOnly returns the addresses of the members whose frames arrive, but that acknowledge none. Only a join shows what is in the way there.
+// heardOnly returns the addresses of the members whose frames arrive, but that acknowledge none.
+// Only a join shows what is in the way there.
 func (r *runner) heardOnly() (addrs []string) {
 	v := r.g.View()
 	for _, m := range v.Members {
@@ -212,7 +217,8 @@ func (r *runner) hasReached(t time.Time, matches func(Member) bool) bool {
 	return slices.ContainsFunc(r.g.View().Members, func(m Member) bool { return matches(m) && t.Sub(m.ProvenAt) < r.g.cfg.Lease })
 }
 
-// Obstacles returns what is in the way at the addresses where this node reaches no member, sorted by address. It is for use within this module.
+// Obstacles returns what is in the way at the addresses where this node reaches no member, sorted
+// by address. It is for use within this module.
 func (g *Gossip) Obstacles() (found []Obstacle) {
 	if g.Addr() == "" {
 		return nil
@@ -274,8 +280,8 @@ func (r *runner) applies(o *observation) bool {
 	return isRefusal || o.Name != "" || o.Node != ""
 }
 
-// isRepaired reports whether a member on the machine that was refused has begun to respond since. One that responded before is only a neighbor
-// of the refused node.
+// isRepaired reports whether a member on the machine that was refused has begun to respond since.
+// One that responded before is only a neighbor of the refused node.
 func (r *runner) isRepaired(refusal *observation) bool {
 	return r.hasReached(refusal.at, func(m Member) bool {
 		wasReached := slices.ContainsFunc(refusal.view.Members, func(old Member) bool {

@@ -9,17 +9,19 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// A run is the life of one node process. A node that restarts under a new name finds its earlier run in the saved roster, the list of members. If that run
-// was the only voter, no majority is left to remove it, so the node removes it itself. The node does not adopt the old name, because two clones of a disk
-// would then share a vote.
+// A run is the life of one node process. A node that restarts under a new name finds its earlier
+// run in the saved roster, the list of members. If that run was the only voter, no majority is left
+// to remove it, so the node removes it itself. The node does not adopt the old name, because two
+// clones of a disk would then share a vote.
 
 // ownRuns returns the writer IDs of the earlier node processes (runs) that used this data directory.
 func (r *runner) ownRuns(saved savedRoster) []uint64 {
 	if len(saved.runs) > 0 {
 		return saved.runs
 	}
-	// Older releases do not record their runs, so infer the previous run. A node saves the versions of all members except itself, so the only member
-	// without a saved version is that run. If no versions were saved at all, the member must also have the newest entry in the roster.
+	// Older releases do not record their runs, so infer the previous run. A node saves the versions
+	// of all members except itself, so the only member without a saved version is that run. If no
+	// versions were saved at all, the member must also have the newest entry in the roster.
 	var joined, unannounced []protocol.Entry
 	var top uint64
 	hasVersions := false
@@ -40,8 +42,9 @@ func (r *runner) ownRuns(saved savedRoster) []uint64 {
 	return nil
 }
 
-// predecessors returns the other members that may vote, provided that all of them are earlier processes that used this data directory, and that this node
-// has heard from none of them. Caller holds mu.
+// predecessors returns the other members that may vote, provided that all of them are earlier
+// processes that used this data directory, and that this node has heard from none of them. Caller
+// holds mu.
 func (r *runner) predecessors(v *View) (all []Member) {
 	for _, m := range v.Members {
 		if m.Node == v.Self || m.NonVoter {
@@ -55,8 +58,9 @@ func (r *runner) predecessors(v *View) (all []Member) {
 	return all
 }
 
-// succeed removes the members that are earlier processes of this node under another name, if they are gone and the join list names no other node. It is
-// called repeatedly, because DNS and the other members can take a while to notice a crash.
+// succeed removes the members that are earlier processes of this node under another name, if they
+// are gone and the join list names no other node. It is called repeatedly, because DNS and the
+// other members can take a while to notice a crash.
 func (j *joiner) succeed(ctx context.Context) {
 	var old []Member
 	j.step(func(n *protocol.Node, _ time.Time) {
@@ -92,8 +96,8 @@ func (j *joiner) succeed(ctx context.Context) {
 	}
 }
 
-// endSuccession stops this node from removing the earlier processes that used its data directory. They count as ordinary members from now on, even after a
-// restart.
+// endSuccession stops this node from removing the earlier processes that used its data directory.
+// They count as ordinary members from now on, even after a restart.
 func (r *runner) endSuccession() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,12 +23,13 @@ func (g *Gossip) Config() Config {
 	return cfg
 }
 
-// AcceptStreams sets the function that receives connections from DialStream. Anybody can open one, so accept must authenticate it.
-// Until accept returns, the connection has a deadline and counts against the limits for unauthenticated streams. It is closed if accept returns false.
+// AcceptStreams sets the function that receives connections from DialStream. Anybody can open one,
+// so accept must authenticate it. Until accept returns, the connection has a deadline and counts
+// against the limits for unauthenticated streams. It is closed if accept returns false.
 func (g *Gossip) AcceptStreams(accept func(net.Conn) bool) { g.accept.Store(&accept) }
 
-// DialStream opens a connection to a member's gossip port for another protocol. It is neither encrypted nor authenticated.
-// The end of Run closes it.
+// DialStream opens a connection to a member's gossip port for another protocol. It is neither
+// encrypted nor authenticated. The end of Run closes it.
 func (g *Gossip) DialStream(ctx context.Context, to Member, timeout time.Duration) (net.Conn, error) {
 	type result struct {
 		conn net.Conn

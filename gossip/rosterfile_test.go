@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// An operator may open the file and save it. If that counted as damage, the node would not know its cluster any more.
+// An operator may open the file and save it. If that counted as damage, the node would not know its
+// cluster any more.
 func TestARosterFileSavedByAnEditorIsRead(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "roster")
 	if err := saveRoster(file, "openclaw", savedRoster{entries: []protocol.Entry{{Node: "edge-1"}, {Node: "edge-2"}}}); err != nil {

@@ -10,8 +10,8 @@ const (
 	lastSaveWait = 5 * time.Second // how long a stopping node waits for the final write
 )
 
-// startSaver starts the only goroutine that writes the roster file and the versions file. The returned function triggers a final write, and waits for
-// it for up to lastSaveWait.
+// startSaver starts the only goroutine that writes the roster file and the versions file. The
+// returned function triggers a final write, and waits for it for up to lastSaveWait.
 func (r *runner) startSaver() (stop func()) {
 	stopping, done := make(chan struct{}), make(chan struct{})
 	go func() {

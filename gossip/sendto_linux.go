@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sendTo sends a packet with a raw system call. An ordinary call would notify Go's scheduler, which wakes the runtime's monitor thread on an idle node;
-// see packetReader.
+// sendTo sends a packet with a raw system call. An ordinary call would notify Go's scheduler, which
+// wakes the runtime's monitor thread on an idle node; see packetReader.
 func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	raw, err := c.SyscallConn()
 	if err != nil {

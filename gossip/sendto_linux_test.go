@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An unfinished datagram stands in for the packets that wait for ARP. TestKubernetesScalesByTheManual has real dead hosts.
+// An unfinished datagram stands in for the packets that wait for ARP.
+// TestKubernetesScalesByTheManual has real dead hosts.
 func TestSilentPeersGetOnlyHalfOfTheSendBuffer(t *testing.T) {
 	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

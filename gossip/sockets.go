@@ -19,8 +19,9 @@ const (
 	receiveBuffer = 2 << 20 // requested size of the UDP socket's receive buffer, in bytes
 )
 
-// sockets is a TCP listener and a UDP socket on one port. It replaces memberlist.NetTransport, which allocates 64 kB for every packet that it
-// reads: under load, that and its garbage collection cost as much as merging the packet.
+// sockets is a TCP listener and a UDP socket on one port. It replaces memberlist.NetTransport,
+// which allocates 64 kB for every packet that it reads: under load, that and its garbage collection
+// cost as much as merging the packet.
 type sockets struct {
 	tcp         *net.TCPListener
 	udp         *net.UDPConn
@@ -30,7 +31,8 @@ type sockets struct {
 	wg          sync.WaitGroup // waits for the accept and receive goroutines
 }
 
-// listen opens the sockets. With port 0, the system picks the TCP port. If the same UDP port is in use, listen tries again.
+// listen opens the sockets. With port 0, the system picks the TCP port. If the same UDP port is in
+// use, listen tries again.
 func listen(ctx context.Context, bind string, logger *log.Logger) (*sockets, error) {
 	as, err := resolve(ctx, bind)
 	if err != nil {
@@ -134,8 +136,8 @@ func (s *sockets) StreamCh() <-chan net.Conn { return s.connections }
 
 func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
-// Shutdown closes the sockets. The caller must keep reading s.connections and s.packets until it returns, because it waits for the goroutines that send on
-// them.
+// Shutdown closes the sockets. The caller must keep reading s.connections and s.packets until it
+// returns, because it waits for the goroutines that send on them.
 func (s *sockets) Shutdown() error {
 	_, _ = s.tcp.Close(), s.udp.Close() // errors are ignored because Shutdown may be called twice
 	s.wg.Wait()

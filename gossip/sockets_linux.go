@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// packetReader returns a function that waits for a packet and reads it. The system call never blocks, so Go's scheduler is not told of it.
-// Otherwise each packet that arrives at an idle node wakes the runtime's monitor thread, which then polls every 20 µs while the packet is merged.
+// packetReader returns a function that waits for a packet and reads it. The system call never
+// blocks, so Go's scheduler is not told of it. Otherwise each packet that arrives at an idle node
+// wakes the runtime's monitor thread, which then polls every 20 µs while the packet is merged.
 func packetReader(c *net.UDPConn) func([]byte) (int, netip.AddrPort, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -55,11 +56,12 @@ func parseSockaddr(b *[unix.SizeofSockaddrInet6]byte) netip.AddrPort {
 	return netip.AddrPortFrom(addr, port)
 }
 
-// maxSegment makes TCP's packets no larger than gossip's UDP packets, which fit into IPv6's minimum MTU of 1,280 bytes.
+// maxSegment makes TCP's packets no larger than gossip's UDP packets, which fit into IPv6's minimum
+// MTU of 1,280 bytes.
 const maxSegment = 1200
 
-// limitSegments is a net.Dialer.Control that sets the maximum segment size for both directions. A tunnel that drops ICMP loses larger packets
-// silently, and streams would stall where gossip works.
+// limitSegments is a net.Dialer.Control that sets the maximum segment size for both directions. A
+// tunnel that drops ICMP loses larger packets silently, and streams would stall where gossip works.
 func limitSegments(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment) // some sandboxes lack the option, and most links need none

@@ -18,24 +18,27 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// versionsFile is appended to the name of the roster file. Older releases would not keep a new field in the roster itself.
+// versionsFile is appended to the name of the roster file. Older releases would not keep a new
+// field in the roster itself.
 const versionsFile = ".versions"
 
-// methodVersion asks a peer which version a third member has announced. The request is that member's name. The response is empty if the peer does not
-// know, and otherwise:
+// methodVersion asks a peer which version a third member has announced. The request is that
+// member's name. The response is empty if the peer does not know, and otherwise:
 //
 //	┌────────────┬─────────────┐
 //	│ writer (8) │ version (2) │
 //	└────────────┴─────────────┘
 const methodVersion Method = 0
 
-// announcement is the gossip Version that one process of a node has announced. Writer identifies that process, or run.
+// announcement is the gossip Version that one process of a node has announced. Writer identifies
+// that process, or run.
 type announcement struct {
 	Writer  uint64 `json:"writer,string"`
 	Version int    `json:"version"`
 }
 
-// versions remembers the version that each other node last announced. memberlist keeps that only while the node is alive.
+// versions remembers the version that each other node last announced. memberlist keeps that only
+// while the node is alive.
 type versions struct {
 	mu      sync.Mutex              // guards the rest
 	byNode  map[string]announcement // by node name, for the nodes in the roster
@@ -49,7 +52,8 @@ func (vs *versions) get(node string) (announcement, bool) {
 	return a, ok
 }
 
-// learn records the announcement a for the member m. It keeps an announcement from an earlier run of m until one from the current run is known.
+// learn records the announcement a for the member m. It keeps an announcement from an earlier run
+// of m until one from the current run is known.
 func (vs *versions) learn(m Member, a announcement) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
@@ -86,8 +90,8 @@ func (vs *versions) load(file string) error {
 	return nil
 }
 
-// save writes the file if a version was learned since the last save, after dropping the nodes that are no longer in the roster. If file is "", nothing
-// is written.
+// save writes the file if a version was learned since the last save, after dropping the nodes that
+// are no longer in the roster. If file is "", nothing is written.
 func (vs *versions) save(file string, roster []Member) error {
 	vs.mu.Lock()
 	if !vs.unsaved {
@@ -117,7 +121,8 @@ func (vs *versions) isUnsaved() bool {
 	return vs.unsaved
 }
 
-// announced returns the version that the node process in the roster entry e has announced, or 0 if that is not known.
+// announced returns the version that the node process in the roster entry e has announced, or 0 if
+// that is not known.
 func (r *runner) announced(e protocol.Entry) int {
 	version, _ := r.versionOf(e.Node, e.Writer)
 	return version
@@ -131,8 +136,9 @@ func (r *runner) versionOf(node string, writer uint64) (version int, known bool)
 	return n.version, known
 }
 
-// VersionKnown reports whether m.Version was announced by the member's current run. Otherwise m.Version is 0 or comes from an earlier run, and does
-// not prove that the member is older: a node often appears in the roster before its announcement arrives.
+// VersionKnown reports whether m.Version was announced by the member's current run. Otherwise
+// m.Version is 0 or comes from an earlier run, and does not prove that the member is older: a node
+// often appears in the roster before its announcement arrives.
 func (g *Gossip) VersionKnown(m Member) bool {
 	r := g.runner.Load()
 	if r == nil {
@@ -142,7 +148,8 @@ func (g *Gossip) VersionKnown(m Member) bool {
 	return known && version == m.Version
 }
 
-// awaitVersion returns a member's version, waiting up to two seconds for its announcement. It returns 0 if the version is still unknown.
+// awaitVersion returns a member's version, waiting up to two seconds for its announcement. It
+// returns 0 if the version is still unknown.
 func (r *runner) awaitVersion(ctx context.Context, m Member) int {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	for waited := time.Duration(0); ; waited += step {
@@ -160,14 +167,16 @@ func (r *runner) awaitVersion(ctx context.Context, m Member) int {
 	}
 }
 
-// publish makes the protocol's view the current one. A member whose present run has not announced a version shows that of its last run.
+// publish makes the protocol's view the current one. A member whose present run has not announced a
+// version shows that of its last run.
 func (r *runner) publish(n *protocol.Node) {
 	v := n.View()
 	v.Rejoins += r.earlierRejoins
 	for _, members := range [][]Member{v.Members, v.Known} {
 		for i := range members {
 			if m := &members[i]; m.Node != v.Self {
-				// Old releases cannot be non-voters, so a non-voter's view already has a minimum version. Never lower it.
+				// Old releases cannot be non-voters, so a non-voter's view already has a minimum
+				// version. Never lower it.
 				if last := r.lastVersion(*m); !m.NonVoter || last > m.Version {
 					m.Version = last
 				}
@@ -194,8 +203,8 @@ func (r *runner) lastVersion(m Member) int {
 	return a.Version
 }
 
-// keepVersions triggers the saving of newly learned versions, asks peers for the versions that this node is missing, and announces changed metadata.
-// It runs until ctx ends.
+// keepVersions triggers the saving of newly learned versions, asks peers for the versions that this
+// node is missing, and announces changed metadata. It runs until ctx ends.
 func (r *runner) keepVersions(ctx context.Context) {
 	cfg := &r.g.cfg
 	tick := time.NewTicker(cfg.RoundWAN)
@@ -220,7 +229,8 @@ func (r *runner) keepVersions(ctx context.Context) {
 	}
 }
 
-// askVersions asks a random peer about each member whose version is unknown. It reports whether the peer also lacked any of them.
+// askVersions asks a random peer about each member whose version is unknown. It reports whether the
+// peer also lacked any of them.
 func (r *runner) askVersions(ctx context.Context) (inVain bool) {
 	v := r.g.View()
 	var unknown, peers []Member

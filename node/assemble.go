@@ -61,7 +61,8 @@ import (
 //	judge           the verdict on a config file
 //	server          listeners and reloads
 //
-// Gossip and strict must exist before the data that they work on, so the last step attaches that data to them.
+// Gossip and strict must exist before the data that they work on, so the last step attaches that
+// data to them.
 func New(cfg config.Config) (*Node, error) {
 	var random [4]byte
 	rand.Read(random[:]) // never fails
@@ -179,7 +180,8 @@ func newWriter(cfg *config.Config, run uint32) crdt.Writer {
 	return w
 }
 
-// newGossip creates the gossip layer. The caller may fill in state and handlers afterwards, because gossip reads them only once it runs.
+// newGossip creates the gossip layer. The caller may fill in state and handlers afterwards, because
+// gossip reads them only once it runs.
 func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.Handler) (err error) {
 	cfg := &n.cfg
 	transport := cfg.Transport
@@ -204,8 +206,9 @@ func (n *Node) newGossip(state *gossipState, handlers map[gossip.Method]gossip.H
 
 // newCollections creates the replicated data.
 //
-// Some callbacks refer to a part that is created later. Released APIs force these cycles: the customers need the time of day, which the limiter owns,
-// and the limiter's Config needs information that only the reservations have.
+// Some callbacks refer to a part that is created later. Released APIs force these cycles: the
+// customers need the time of day, which the limiter owns, and the limiter's Config needs
+// information that only the reservations have.
 func (n *Node) newCollections() (err error) {
 	now := func() time.Time { return n.Limiter.Now() }
 	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {

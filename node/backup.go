@@ -22,7 +22,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The replica.Kind.ID of each collection in a backup. Kind 3 is left out, because it is only a view of the customers' records for older nodes.
+// The replica.Kind.ID of each collection in a backup. Kind 3 is left out, because it is only a view
+// of the customers' records for older nodes.
 const (
 	reservationsKind = account.ReservationsKind
 	bucketsKind      = account.BucketsKind
@@ -31,14 +32,15 @@ const (
 	recordsKind      = account.RecordsKind
 )
 
-// restoreOrder is the order in which the kinds of a backup are merged. Plans precede buckets, because they determine the refill. Buckets precede
-// reservations, which return tokens to them.
+// restoreOrder is the order in which the kinds of a backup are merged. Plans precede buckets,
+// because they determine the refill. Buckets precede reservations, which return tokens to them.
 var restoreOrder = []uint8{recordsKind, bucketsKind, slidingKind, ratingsKind, reservationsKind, account.KeysKind}
 
 const backupBatchSize = 256 << 10
 
-// writeBackup writes a backup of all data of this node to out. While packBackup runs, the node has to track every change to a reservation, so packBackup
-// must not wait for a slow client. Its batches are queued in memory instead.
+// writeBackup writes a backup of all data of this node to out. While packBackup runs, the node has
+// to track every change to a reservation, so packBackup must not wait for a slow client. Its
+// batches are queued in memory instead.
 func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	// A restore orders backups by their time, which advances only once per tick.
 	for range 3 {
@@ -73,8 +75,9 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	return w.Finish()
 }
 
-// packBackup sends the batches of a backup to queue, in the same order as a snapshot. It ends with the reservation records that changed while it ran, so
-// that the reservations match the saved buckets; see reserve.Cut.
+// packBackup sends the batches of a backup to queue, in the same order as a snapshot. It ends with
+// the reservation records that changed while it ran, so that the reservations match the saved
+// buckets; see reserve.Cut.
 func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
 	n.accounts.FinishErasures() // so that no erased name is in the file
 	all := n.replicated()       // new collection values, which share no buffers with gossip and snapshots
@@ -111,8 +114,8 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 	return nil
 }
 
-// restoreBackup merges a backup, and stores the result. Gossip then replicates the changes to the peers. If it returns an error, the result
-// is the zero value unless some data may have been merged.
+// restoreBackup merges a backup, and stores the result. Gossip then replicates the changes to the
+// peers. If it returns an error, the result is the zero value unless some data may have been merged.
 func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
 	if err := n.inspectBackup(batches, &done); err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// readBackup implements private.Uploads.ReadBackup. Once the file is too large to hold, its batches are only counted, to tell how much it needs.
+// readBackup implements private.Uploads.ReadBackup. Once the file is too large to hold, its batches
+// are only counted, to tell how much it needs.
 func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
 	var batches []backup.Batch
 	var data, size int64

@@ -12,8 +12,8 @@ const (
 	logDir     = "log"     // also under the data directory
 )
 
-// newCommitter creates the committer. It also creates the journal, if the node has a data directory and takes snapshots. Without snapshots, nothing
-// would ever truncate the journal.
+// newCommitter creates the committer. It also creates the journal, if the node has a data directory
+// and takes snapshots. Without snapshots, nothing would ever truncate the journal.
 func (n *Node) newCommitter() *durable.Committer {
 	log, p := n.log.With("part", "persist"), &n.cfg.Persist
 	persists := p.Backend == config.BackendLocal || p.Backend == config.BackendCloudflare || p.RedisURL != ""
@@ -30,8 +30,8 @@ func (n *Node) newCommitter() *durable.Committer {
 	})
 }
 
-// newStrictStorage creates the Raft log of strict limits, and the copier that fetches their state from a peer. The log stays in memory unless Node.Run
-// opens the journal.
+// newStrictStorage creates the Raft log of strict limits, and the copier that fetches their state
+// from a peer. The log stays in memory unless Node.Run opens the journal.
 func (n *Node) newStrictStorage() {
 	n.copier = statecopy.New(statecopy.Config{
 		Call: n.strict.CallForCopy, Limiter: n.Limiter, Reservations: n.Reservations, Customers: n.customers, Refill: n.refill, Journal: n.committer,

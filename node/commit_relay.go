@@ -12,9 +12,10 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// If the link to a member is broken, a write is relayed through other members before it is acknowledged. Otherwise the coordinator of strict limits
-// could deny a customer who has just paid. A relay request consists of the writer ID of the final receiver (8 bytes, big-endian), followed by the
-// journal entry.
+// If the link to a member is broken, a write is relayed through other members before it is
+// acknowledged. Otherwise the coordinator of strict limits could deny a customer who has just paid.
+// A relay request consists of the writer ID of the final receiver (8 bytes, big-endian), followed
+// by the journal entry.
 
 const (
 	maxRelays    = 3 // the maximum number of peers that are asked to relay one entry
@@ -23,7 +24,8 @@ const (
 
 var errNoRelay = errors.New("no peer has passed the write on")
 
-// sendEntry asks a member to write an entry to its journal. If the member has been silent for a lease, the entry is relayed through other members.
+// sendEntry asks a member to write an entry to its journal. If the member has been silent for a
+// lease, the entry is relayed through other members.
 func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) error {
 	v, a := n.gossip.View(), n.refill.State.Load()
 	if v.At.Sub(to.HeardAt) < n.cfg.Lease {

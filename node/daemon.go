@@ -44,6 +44,7 @@ func (n *Node) newApplier() reload.Applier {
 	}
 }
 
-// SetAPIOpen opens or closes the API's port, on a running node with [config.Config.DeferAPI]. Closing it also ends its connections. The node keeps
-// deciding requests in either state, and after an error.
+// SetAPIOpen opens or closes the API's port, on a running node with [config.Config.DeferAPI].
+// Closing it also ends its connections. The node keeps deciding requests in either state, and after
+// an error.
 func (n *Node) SetAPIOpen(open bool) error { return n.server.SetAPIOpen(open) }

@@ -30,7 +30,8 @@ const (
 var decisionOps = [...]decision.Op{OpTake: decision.Take, OpReserve: decision.Reserve, OpCharge: decision.Charge, OpCredit: decision.Credit,
 	OpRefund: decision.Take, OpReset: decision.Reset}
 
-// Request is an operation on a limit, or on all limits of a group. Its fields are the parameters of the HTTP API.
+// Request is an operation on a limit, or on all limits of a group. Its fields are the parameters of
+// the HTTP API.
 type Request struct {
 	Limit   string            // the name of a limit or a group
 	Key     string            // who is limited; the parts of a composite key are joined as for Take
@@ -38,23 +39,25 @@ type Request struct {
 	Cost    int64             // the number of requests; 0 means 1. For a single limit that counts an amount, it may give that amount
 	Amounts map[string]int64  // one for each amount that the limits count, such as tokens
 
-	// HTTP is the request that is being limited. Limits whose conditions do not select it are skipped, and without Key and Keys, the keys are
-	// read from it. nil: all limits apply.
+	// HTTP is the request that is being limited. Limits whose conditions do not select it are
+	// skipped, and without Key and Keys, the keys are read from it. nil: all limits apply.
 	HTTP *http.Request
 
-	// Capacity and RefillRate set the size of limits with sized_by: caller. If both are unset, these limits use their configured maximum.
+	// Capacity and RefillRate set the size of limits with sized_by: caller. If both are unset,
+	// these limits use their configured maximum.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
 
 	Op Op // the default is a take
 
-	// IdempotencyKey, of up to 255 bytes, makes a retry count once. Never copy it from the request that is being limited: a replay is free.
+	// IdempotencyKey, of up to 255 bytes, makes a retry count once. Never copy it from the request
+	// that is being limited: a replay is free.
 	IdempotencyKey string
 	TTL            time.Duration // the lifetime of a reservation or an idempotency key; 0 means one minute
 }
 
-// Result is the decision on a Request. For a group, it describes the limit that denied the request, or else the limit with the fewest tokens left. If
-// all limits were skipped, only Allowed is set.
+// Result is the decision on a Request. For a group, it describes the limit that denied the request,
+// or else the limit with the fewest tokens left. If all limits were skipped, only Allowed is set.
 type Result struct {
 	Allowed    bool
 	Reason     api.Reason // why the request was denied
@@ -67,9 +70,10 @@ type Result struct {
 	Warnings   []Warning
 	Spent      api.Spent // the tokens that each quota of a spending chain has paid
 
-	// Applied reports whether a charge, or the take of an unlimited customer, is in the log of strict limits. If it is false, the usage counts later,
-	// unless the node loses its disk first. To be safe, repeat the request, provided that its idempotency key was honored. Applied is nil for requests
-	// that a strict limit can deny, and for requests without a strict limit.
+	// Applied reports whether a charge, or the take of an unlimited customer, is in the log of
+	// strict limits. If it is false, the usage counts later, unless the node loses its disk first.
+	// To be safe, repeat the request, provided that its idempotency key was honored. Applied is nil
+	// for requests that a strict limit can deny, and for requests without a strict limit.
 	Applied *bool
 
 	Queue api.QueueState // set if Wait denied the request because of the queue, before its deadline
@@ -89,11 +93,12 @@ type Warning struct {
 	Percent int // the highest threshold that was passed
 }
 
-// Decide takes tokens from all limits of a request, or from none. A denial is a Result and not an error, even for a blocked customer. An error means
-// that the request is invalid and that nothing was taken. It is limiter.ErrUnknownLimit or an *api.Refusal.
+// Decide takes tokens from all limits of a request, or from none. A denial is a Result and not an
+// error, even for a blocked customer. An error means that the request is invalid and that nothing
+// was taken. It is limiter.ErrUnknownLimit or an *api.Refusal.
 //
-// If Request.Op is set, Decide carries out that operation instead. An operation that fails with a Refusal of status 503 may still have had an effect, so
-// retry it with an idempotency key.
+// If Request.Op is set, Decide carries out that operation instead. An operation that fails with a
+// Refusal of status 503 may still have had an effect, so retry it with an idempotency key.
 func (n *Node) Decide(r Request) (Result, error) {
 	req, err := n.requestOf(&r)
 	if r.HTTP != nil {
@@ -170,8 +175,8 @@ func resultOf(op Op, res *decision.Result) Result {
 	return out
 }
 
-// chargeChain implements Charge for a spending chain. It uses the decision service, because only that can ask the coordinator to split the cost among
-// the quotas.
+// chargeChain implements Charge for a spending chain. It uses the decision service, because only
+// that can ask the coordinator to split the cost among the quotas.
 func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error) {
 	var res decision.Result
 	if err := n.decisions.Do(&decision.Request{Op: decision.Charge, Name: limit, Key: key, AnyParts: true, Cost: cost, HasCost: true}, &res); err != nil {
@@ -180,8 +185,8 @@ func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error
 	return res.Buckets[0], nil
 }
 
-// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and skips the limits of a group that have a global key. It
-// returns the same errors as Decide.
+// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and skips
+// the limits of a group that have a global key. It returns the same errors as Decide.
 func (n *Node) Reset(limit, key string) error {
 	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true, Caller: n.program}, new(decision.Result))
 }

@@ -22,7 +22,8 @@ import (
 
 const diagnoseEvery = time.Second
 
-// memberFacts returns the node's readiness and what gossip knows of the members. It takes no lock of the node's other parts.
+// memberFacts returns the node's readiness and what gossip knows of the members. It takes no lock
+// of the node's other parts.
 func (n *Node) memberFacts() *findings.State {
 	v, a := n.gossip.View(), n.refill.State.Load()
 	s := &findings.State{
@@ -176,7 +177,8 @@ func outageFacts(o *group.Outage) *findings.Outage {
 	return &findings.Outage{Cause: o.Cause, Absent: o.Absent, IsDelayed: o.IsDelayed}
 }
 
-// pauses notices that the process did not run, from the gaps between ticks. Afterwards every peer looks silent, although none is at fault.
+// pauses notices that the process did not run, from the gaps between ticks. Afterwards every peer
+// looks silent, although none is at fault.
 type pauses struct {
 	lease time.Duration
 	last  atomic.Pointer[tickRecord]
@@ -195,7 +197,8 @@ func (p *pauses) tick(now time.Time, step time.Duration) {
 	p.last.Store(&next)
 }
 
-// at returns the record as a tick would find it. After a pause, other goroutines may run before the first tick.
+// at returns the record as a tick would find it. After a pause, other goroutines may run before the
+// first tick.
 func (p *pauses) at(now time.Time) tickRecord {
 	r := p.last.Load()
 	switch {
@@ -207,7 +210,8 @@ func (p *pauses) at(now time.Time) tickRecord {
 	return *r
 }
 
-// recent returns the length of a pause that has ended too recently for all peers to have responded, or 0.
+// recent returns the length of a pause that has ended too recently for all peers to have responded,
+// or 0.
 func (p *pauses) recent(now time.Time) time.Duration {
 	if r := p.at(now); now.Sub(r.resumed) < 2*p.lease {
 		return r.pause
@@ -215,7 +219,8 @@ func (p *pauses) recent(now time.Time) time.Duration {
 	return 0
 }
 
-// firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or returns "".
+// firstStrictObstacle names the nodes for which the cluster's first strict limit will wait, or
+// returns "".
 func (n *Node) firstStrictObstacle() string {
 	if !n.HasStrict() {
 		return ""

@@ -26,11 +26,12 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// This file supports a node that is embedded in the process of an application server; see config.Config.Embedded. That server owns the ports, the signal
-// handlers and the metrics registry.
+// This file supports a node that is embedded in the process of an application server; see
+// config.Config.Embedded. That server owns the ports, the signal handlers and the metrics registry.
 
-// Start calls Run in a new goroutine, and waits until the node has opened its data directory and its ports. It returns the error of a node that
-// cannot start. Otherwise, stopped receives the result of Run. A node in a cluster may not be [Node.Ready] yet.
+// Start calls Run in a new goroutine, and waits until the node has opened its data directory and
+// its ports. It returns the error of a node that cannot start. Otherwise, stopped receives the
+// result of Run. A node in a cluster may not be [Node.Ready] yet.
 func (n *Node) Start(ctx context.Context) (stopped <-chan error, err error) {
 	started, ended := make(chan struct{}), make(chan error, 1)
 	callback := n.cfg.Started
@@ -49,8 +50,9 @@ func (n *Node) Start(ctx context.Context) (stopped <-chan error, err error) {
 	}
 }
 
-// Middleware returns HTTP middleware that limits requests like the middleware of node/client, with the same keys, headers and responses, but decides
-// them in this process. It panics if cfg is invalid, so that the mistake shows when the server is set up.
+// Middleware returns HTTP middleware that limits requests like the middleware of node/client, with
+// the same keys, headers and responses, but decides them in this process. It panics if cfg is
+// invalid, so that the mistake shows when the server is set up.
 func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Handler {
 	if err := cfg.Check(); err != nil {
 		panic("node: Middleware: " + err.Error())
@@ -62,8 +64,9 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	}
 }
 
-// DecideRequest decides a request as Middleware does, for any framework. limit replaces cfg.Limit, and [middleware.Decision.Refund] replaces
-// cfg.Count. OnFailure defaults to FailClosed. If cfg is invalid, the request is rejected with 500. Pass the status of the response to
+// DecideRequest decides a request as Middleware does, for any framework. limit replaces cfg.Limit,
+// and [middleware.Decision.Refund] replaces cfg.Count. OnFailure defaults to FailClosed. If cfg is
+// invalid, the request is rejected with 500. Pass the status of the response to
 // [middleware.Decision.Observe].
 func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
 	cfg.Limit = limit
@@ -74,8 +77,9 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 	return guarded.Of[middleware.Decision](m.Guard).DecideRequest(r, m.take)
 }
 
-// Admit is a cheaper DecideRequest, for a server that finds the client's address itself. A valid client replaces cfg.TrustedProxies and the node's
-// trusted_proxies. Admit adds the rate limit headers to header, which is the response's, and leaves Decision.Headers nil. The result cannot be
+// Admit is a cheaper DecideRequest, for a server that finds the client's address itself. A valid
+// client replaces cfg.TrustedProxies and the node's trusted_proxies. Admit adds the rate limit
+// headers to header, which is the response's, and leaves Decision.Headers nil. The result cannot be
 // refunded, and cfg.Count is ignored.
 func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg middleware.Config) middleware.Decision {
 	cfg.OnFailure = cmp.Or(cfg.OnFailure, middleware.FailClosed)
@@ -91,8 +95,9 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 	return guarded.Of[middleware.Decision](m.Guard).Admit(r, header, m.take)
 }
 
-// WithCountedPath is for a server that rewrites r.URL. It returns a copy of r for which count_when sees path, which is percent-encoded, instead
-// of the rewritten path, so that no client is banned for a path that it has not requested. count_when still sees r.RequestURI too.
+// WithCountedPath is for a server that rewrites r.URL. It returns a copy of r for which count_when
+// sees path, which is percent-encoded, instead of the rewritten path, so that no client is banned
+// for a path that it has not requested. count_when still sees r.RequestURI too.
 func WithCountedPath(r *http.Request, path string) *http.Request {
 	return forwarded.WithCountedPath(r, path)
 }
@@ -104,8 +109,9 @@ type embeddedMiddleware struct {
 	refundable bool // the application may refund a take, even without Count
 }
 
-// refundByKeyWithin is slightly shorter than the time for which a node remembers a take's idempotency key. The refund of an older take omits that key, and
-// states only how long ago the take was made.
+// refundByKeyWithin is slightly shorter than the time for which a node remembers a take's
+// idempotency key. The refund of an older take omits that key, and states only how long ago the
+// take was made.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
 // take implements guarded.Take.
@@ -119,7 +125,8 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	defer sources.Put(source)
 	req := decision.Request{Name: m.Limit, Key: key, Cost: cost}
 	if m.Count != nil || m.refundable && slices.ContainsFunc(m.node.decisions.Limits(&req), func(l *limiter.Limit) bool { return l.Then != "" }) {
-		// Mark the key as anonymous, so that a flood of requests cannot displace the stored idempotency keys of charges.
+		// Mark the key as anonymous, so that a flood of requests cannot displace the stored
+		// idempotency keys of charges.
 		req.IdempotencyKey, req.Anonymous = rand.Text(), true
 		req.SourceID = req.IdempotencyKey
 	}
@@ -159,8 +166,8 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	return out, nil
 }
 
-// withStatus gives an unknown limit the status that it has in the HTTP API, by which the middleware tells a mistake from an outage. The result
-// still wraps err.
+// withStatus gives an unknown limit the status that it has in the HTTP API, by which the middleware
+// tells a mistake from an outage. The result still wraps err.
 func withStatus(err error) error {
 	if errors.Is(err, limiter.ErrUnknownLimit) {
 		return unknownLimit{err}
@@ -174,7 +181,8 @@ func (e unknownLimit) Unwrap() []error {
 	return []error{e.error, &api.Refusal{Status: http.StatusNotFound, Code: api.CodeUnknownLimit, Detail: e.Error()}}
 }
 
-// complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key and Cost.
+// complete fills in the remaining fields of req, the take for r. The caller must have set Name, Key
+// and Cost.
 func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, source *inbound.Source, keys, params map[string]string) error {
 	req.AnyParts = true
 	req.HasCost = true
@@ -206,7 +214,8 @@ func (m *embeddedMiddleware) direct(r *http.Request) caller.Request {
 	return caller.Direct(forwarded.WithAddress(r, forwarded.ClientByHeader(r, m.TrustedProxies, m.ClientAddressHeader)))
 }
 
-// addressChain is like inbound.AddressChain, and also covers the default key, which the middleware derives itself.
+// addressChain is like inbound.AddressChain, and also covers the default key, which the middleware
+// derives itself.
 func (m *embeddedMiddleware) addressChain(req *decision.Request, r *http.Request) forwarded.Chain {
 	if m.Key != nil || m.Keys != nil || req.Source != nil {
 		return inbound.AddressChain(req, m.node.decisions.Limits(req))
@@ -224,6 +233,6 @@ func (n *Node) trust() inbound.Trust {
 
 var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 
-// Metrics returns a collector of the node's metrics, for the registry of the server that embeds the node. It omits the metrics of the process and of the
-// node's own listeners.
+// Metrics returns a collector of the node's metrics, for the registry of the server that embeds the
+// node. It omits the metrics of the process and of the node's own listeners.
 func (n *Node) Metrics() prometheus.Collector { return n.counts }

@@ -52,7 +52,8 @@ func embedded(t testing.TB, text string) config.Config {
 
 const twoUploads = "version: 1\nlimits: [{name: uploads, capacity: 2, refill_rate: 1/h}]\n"
 
-// Two servers that each embed a node enforce one shared limit. A change to the config file of either applies to both.
+// Two servers that each embed a node enforce one shared limit. A change to the config file of
+// either applies to both.
 func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 	seeds.SkipSlow(t)
 	var nodes []*Node
@@ -200,7 +201,8 @@ func TestTheServersRegistryTakesTheMetrics(t *testing.T) {
 	t.Errorf("no takes among %d families", len(families))
 }
 
-// The embedding server owns the ports and the signals. By default, an embedded node opens no socket, and SIGHUP still ends the process.
+// The embedding server owns the ports and the signals. By default, an embedded node opens no
+// socket, and SIGHUP still ends the process.
 func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux's /proc and GNU env")
@@ -246,7 +248,8 @@ func TestANodeToJoinNeedsAnAddressOfOurs(t *testing.T) {
 	}
 }
 
-// BenchmarkInTheSameProcess measures a decision of an embedded node, both as a direct take and for an HTTP request with its headers.
+// BenchmarkInTheSameProcess measures a decision of an embedded node, both as a direct take and for
+// an HTTP request with its headers.
 func BenchmarkInTheSameProcess(b *testing.B) {
 	n, _, _ := nodetest.Start(b, embedded(b, "limits: [{name: api, capacity: 1000000000, refill_rate: 1000000}]"), New)
 	b.Run("take", func(b *testing.B) {
@@ -281,7 +284,8 @@ func BenchmarkInTheSameProcess(b *testing.B) {
 	})
 }
 
-// A callback may take long, as when it reads the body. The keys and the limits must still come from one config.
+// A callback may take long, as when it reads the body. The keys and the limits must still come from
+// one config.
 func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	n, err := New(fixture.Config(t))
 	file, _, parseErr := config.Parse("", []byte(fixture.GatewayLimits))
@@ -303,7 +307,8 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	}
 }
 
-// Node.serve must end every goroutine that it starts. Otherwise they would pile up in a test process that runs many nodes.
+// Node.serve must end every goroutine that it starts. Otherwise they would pile up in a test
+// process that runs many nodes.
 func TestServingLeavesNothingBehind(t *testing.T) {
 	defer leak.None(t, goleak.IgnoreCurrent())
 	t.Run("a life", func(t *testing.T) {

@@ -167,7 +167,8 @@ func Example_buckets() {
 	// look: 1 <nil>
 }
 
-// Reserve holds an estimate while the work runs, Renew extends the reservation, and Settle records the actual usage.
+// Reserve holds an estimate while the work runs, Renew extends the reservation, and Settle records
+// the actual usage.
 func Example_reservation() {
 	cfg, _, err := config.Parse("", []byte(`limits: [{name: tokens, capacity: 1000, refill_rate: 1/h}]`))
 	if err != nil {

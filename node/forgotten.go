@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
-// forgotten moves this node's saved state aside after the cluster has removed the node, so that its next start joins as a new node.
+// forgotten moves this node's saved state aside after the cluster has removed the node, so that its
+// next start joins as a new node.
 func (n *Node) forgotten() error {
 	if n.cfg.DataDir == "" {
 		return errors.New("node: this node was removed from the cluster (POST /-/forget); restart it to join as a new node")
@@ -41,8 +42,8 @@ func renameAside(paths ...string) (err error) {
 	return err
 }
 
-// moveAside moves the node's files from dir to dir.forgotten, where they replace those of an earlier removal. The function own returns their paths.
-// Other files stay where they are.
+// moveAside moves the node's files from dir to dir.forgotten, where they replace those of an
+// earlier removal. The function own returns their paths. Other files stay where they are.
 func moveAside(dir string, own func(dir string) ([]string, error)) error {
 	aside := dir + gossip.FormerRoster
 	if _, err := os.Readlink(aside); err == nil {
@@ -62,7 +63,8 @@ func moveAside(dir string, own func(dir string) ([]string, error)) error {
 	return err
 }
 
-// snapshotFiles returns the paths of the files in which a disk.Store keeps segments. Their keys contain colons, which the store escapes.
+// snapshotFiles returns the paths of the files in which a disk.Store keeps segments. Their keys
+// contain colons, which the store escapes.
 func snapshotFiles(dir string) (paths []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

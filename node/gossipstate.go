@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// gossipState is the node's data as a gossip.State. It adds the optional methods that only buckets need.
+// gossipState is the node's data as a gossip.State. It adds the optional methods that only buckets
+// need.
 type gossipState struct {
 	*replica.Replica
 	buckets *store.Sender

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// inventory returns the limits, keys and plans that have customer data, or nil if there may be data that this node has not seen.
+// inventory returns the limits, keys and plans that have customer data, or nil if there may be data
+// that this node has not seen.
 func (n *Node) inventory() *datachange.Inventory {
 	limits, complete := private.Of(n.Limiter).Store().LimitsWithBuckets()
 	if !complete || !n.hasAllData() {
@@ -32,8 +33,9 @@ func (n *Node) inventory() *datachange.Inventory {
 	return data
 }
 
-// hasAllData reports whether the node has read all its stores, and has the data of all its peers. That is never so while it joins a cluster, because
-// it ignores the buckets of limits that its own file has removed.
+// hasAllData reports whether the node has read all its stores, and has the data of all its peers.
+// That is never so while it joins a cluster, because it ignores the buckets of limits that its own
+// file has removed.
 func (n *Node) hasAllData() bool {
 	stored := n.storage.Stats()
 	if len(stored.Unread) > 0 || stored.Restored.SetAside > 0 {

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
-// lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts, and tick.go advances the start.
+// lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts,
+// and tick.go advances the start.
 type lifeCycle struct {
 	node        *Node
 	diagnosed   time.Time // when tick last updated the findings
@@ -44,7 +45,8 @@ type part struct {
 	isAwaited bool // the next phase begins only when it has returned
 }
 
-// parts lists everything that runs in a node. A new goroutine of the node gets a line here, unless it belongs to one of these parts.
+// parts lists everything that runs in a node. A new goroutine of the node gets a line here, unless
+// it belongs to one of these parts.
 func (c *lifeCycle) parts() []part {
 	n := c.node
 	return []part{

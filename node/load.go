@@ -69,7 +69,8 @@ func missesSeeds(v *gossip.View) bool {
 	return v.Load.Source == protocol.Unreachable && len(v.Known) <= 1
 }
 
-// lacksVoters implements lifecycle.Others.LacksVoters. Members that have left or were forgotten count as met.
+// lacksVoters implements lifecycle.Others.LacksVoters. Members that have left or were forgotten
+// count as met.
 func (c *lifeCycle) lacksVoters(v *gossip.View) bool {
 	met := 0
 	for i := range v.Known {
@@ -80,8 +81,8 @@ func (c *lifeCycle) lacksVoters(v *gossip.View) bool {
 	return met < c.node.membership.Voters() && !c.node.isolated()
 }
 
-// source returns what the node can expect from its peers. Voters that have crashed before their first snapshot, and serve as a majority again,
-// must not stop serving when a missing member returns.
+// source returns what the node can expect from its peers. Voters that have crashed before their
+// first snapshot, and serve as a majority again, must not stop serving when a missing member returns.
 func (c *lifeCycle) source(v *gossip.View) protocol.Source {
 	serves := c.status().Reached(lifecycle.Serving) && c.node.refill.State.Load().Majority
 	if v.Load.Source == protocol.Unreachable && serves && c.node.files.IsBriefRestart() {
@@ -116,7 +117,8 @@ func (c *lifeCycle) tellCallers() {
 	c.node.start.Set(startup.Data{IsStarting: !s.CaughtUp(), IsLoading: s.Data() == lifecycle.Loading, Missing: missing})
 }
 
-// reportedGap returns the gap that operators are warned of. Until the start has ended, they are told its progress instead.
+// reportedGap returns the gap that operators are warned of. Until the start has ended, they are
+// told its progress instead.
 func (c *lifeCycle) reportedGap() lifecycle.Gap {
 	if s := c.status(); s.CaughtUp() {
 		return s.Gap()
@@ -124,7 +126,8 @@ func (c *lifeCycle) reportedGap() lifecycle.Gap {
 	return lifecycle.Gap{}
 }
 
-// isReceiving reports whether a peer is delivering what the node lacks, or what it has missed while it was away.
+// isReceiving reports whether a peer is delivering what the node lacks, or what it has missed while
+// it was away.
 func isReceiving(v *gossip.View) bool {
 	return v.Load.Source == protocol.Delivering || v.Load.IsCatchingUp
 }
@@ -136,7 +139,8 @@ func (c *lifeCycle) isMerged(v *gossip.View) bool {
 	return hasData && c.node.refill.State.Load().Majority
 }
 
-// reportedLag returns the replication lag that operators see. A sync that advances is none, however long it takes.
+// reportedLag returns the replication lag that operators see. A sync that advances is none, however
+// long it takes.
 func reportedLag(m *gossip.Member) time.Duration {
 	if m.IsSyncing {
 		return 0
@@ -177,8 +181,9 @@ func syncProgress(l protocol.Load) string {
 	return fetching
 }
 
-// finishStart lets a stopping node save the usage that it has acknowledged before it caught up. The start ends as if its peers and shared stores had
-// timed out, so the final snapshot is an ordinary one: it contains all of the disk, and replaces nothing that was not read.
+// finishStart lets a stopping node save the usage that it has acknowledged before it caught up. The
+// start ends as if its peers and shared stores had timed out, so the final snapshot is an ordinary
+// one: it contains all of the disk, and replaces nothing that was not read.
 func (c *lifeCycle) finishStart(ctx context.Context) {
 	if !c.node.start.WasUsed() {
 		return

@@ -8,13 +8,16 @@ import (
 	"github.com/openclaw/edge/node/internal/support/memory"
 )
 
-// MemoryLimits returns the limit of this process's container or unit, including memory.high, and the lowest of that, the machine's memory and
-// ulimit -d, in bytes. Without a limit, a value is larger than any memory. Both follow a resize within seconds.
+// MemoryLimits returns the limit of this process's container or unit, including memory.high, and
+// the lowest of that, the machine's memory and ulimit -d, in bytes. Without a limit, a value is
+// larger than any memory. Both follow a resize within seconds.
 //
-// A node leaves the garbage collector to its program, which can derive the argument of [runtime/debug.SetMemoryLimit] from these.
+// A node leaves the garbage collector to its program, which can derive the argument of
+// [runtime/debug.SetMemoryLimit] from these.
 func MemoryLimits() (container, hard int64) { return memory.HardLimits() }
 
-// A node tells its peers its memory in MiB, as one of these words in gossip's metadata. Unknown words are skipped.
+// A node tells its peers its memory in MiB, as one of these words in gossip's metadata. Unknown
+// words are skipped.
 const (
 	maxMemoryWord  = "max-memory="  // --max-memory, or the hard limit if that is lower
 	hardMemoryWord = "hard-memory=" // the hard limit of a node without --max-memory

@@ -14,7 +14,8 @@ func (n *Node) Ready() (bool, string) {
 	return s == api.Ready, why
 }
 
-// State returns the readiness state of the node. Unless the state is api.Ready, the string gives the reason and what to do.
+// State returns the readiness state of the node. Unless the state is api.Ready, the string gives
+// the reason and what to do.
 func (n *Node) State() (api.State, string) {
 	if n.life.waitsFor(n.gossip.View()) == lifecycle.Nothing {
 		return api.Ready, ""
@@ -39,7 +40,8 @@ func (c *lifeCycle) conditions(v *gossip.View) lifecycle.Conditions {
 	}
 }
 
-// lacksMajority reports whether the node has quorum limits that have stopped refilling because it has no majority.
+// lacksMajority reports whether the node has quorum limits that have stopped refilling because it
+// has no majority.
 func (n *Node) lacksMajority() bool {
 	return n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum)
 }

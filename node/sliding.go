@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding windows.
+// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding
+// windows.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: limiter.SlidingBuckets(l)},

@@ -101,7 +101,8 @@ func keptCallers(t *testing.T, c *config.Config, at config.Addresses, secure *tl
 
 const pipelineLength = 5
 
-// callThroughStop stops a node while the next request of each caller is on its way. It returns how many takes were allowed.
+// callThroughStop stops a node while the next request of each caller is on its way. It returns how
+// many takes were allowed.
 func callThroughStop(t *testing.T, callers map[string]keptCaller, stop func()) int64 {
 	var allowed atomic.Int64
 	take := func(name string) (isLast bool) {

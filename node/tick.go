@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// firstTicks returns when the node can serve takes, or ctx ends: after the first tick or, if the node has no seeds to join, once it has formed a cluster
-// of its own.
+// firstTicks returns when the node can serve takes, or ctx ends: after the first tick or, if the
+// node has no seeds to join, once it has formed a cluster of its own.
 func (c *lifeCycle) firstTicks(ctx context.Context) {
 	n := c.node
 	select {
@@ -64,8 +64,8 @@ func (c *lifeCycle) step() time.Duration {
 	return n.TickEvery()
 }
 
-// tick is one step of refillLoop. It advances the refill clock, completes the startup once the node has its data, and runs the periodic work of the
-// other parts.
+// tick is one step of refillLoop. It advances the refill clock, completes the startup once the node
+// has its data, and runs the periodic work of the other parts.
 func (c *lifeCycle) tick(now time.Time) {
 	n := c.node
 	n.pauses.tick(now, c.step())
@@ -89,13 +89,14 @@ func (c *lifeCycle) tick(now time.Time) {
 	n.files.SaveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
-		// After a clock jump or during startup, more buckets may turn out to predate the expiry of an override (see limit.Limit.EndOverrides).
-		// Discard the cached customer lookups, so that those buckets are checked again.
+		// After a clock jump or during startup, more buckets may turn out to predate the expiry of
+		// an override (see limit.Limit.EndOverrides). Discard the cached customer lookups, so that
+		// those buckets are checked again.
 		n.customers.Invalidate()
 	}
 	n.Reservations.Tick()
-	// The limiter denies all quotas until its first Tick. An isolated node delays that Tick until it has loaded its data, or it would allow quota that was
-	// spent before the restart.
+	// The limiter denies all quotas until its first Tick. An isolated node delays that Tick until
+	// it has loaded its data, or it would allow quota that was spent before the restart.
 	status := c.status()
 	if status.Reached(lifecycle.Syncing) || status.Data() == lifecycle.HasData || !n.isolated() {
 		n.Limiter.Tick(status.CaughtUp())
@@ -160,7 +161,8 @@ func (c *lifeCycle) catchUp() {
 	n.storage.Begin()
 }
 
-// resumeClocks adds the downtime to the clocks. It is repeated, because they wait for all members to return.
+// resumeClocks adds the downtime to the clocks. It is repeated, because they wait for all members
+// to return.
 func (c *lifeCycle) resumeClocks() {
 	n := c.node
 	if refill.LacksDowntime(n.refill) {
@@ -170,15 +172,16 @@ func (c *lifeCycle) resumeClocks() {
 		n.refill.StartSteady(n.Now())
 	}
 	if n.HasStrict() {
-		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the downtime would come later, and repay takes made after the
-		// start.
+		// Catch up with the clock of strict limits before Resume. Otherwise the refill for the
+		// downtime would come later, and repay takes made after the start.
 		n.refill.FollowSteady()
 	}
 	n.refill.Resume(n.Now())
 	limit.ResumeSteps(n.InForce(), n.Now())
 }
 
-// hasJumped reports whether a refill clock advanced by more than a second during one tick, as it does to make up for a downtime or a partition.
+// hasJumped reports whether a refill clock advanced by more than a second during one tick, as it
+// does to make up for a downtime or a partition.
 func hasJumped(before, after crdt.Readings) bool {
 	for p := range before {
 		if after[p]-before[p] > crdt.Instant(time.Second) {

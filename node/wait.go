@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/node/internal/waiting"
 )
 
-// Wait is Decide for a take or a reservation that waits for its turn in the cluster's queue. It waits until the deadline of ctx, or for
-// ten minutes at most. A request that gets no turn is a denial in the Result. If ctx is canceled, Wait returns its error and consumes nothing.
+// Wait is Decide for a take or a reservation that waits for its turn in the cluster's queue. It
+// waits until the deadline of ctx, or for ten minutes at most. A request that gets no turn is a
+// denial in the Result. If ctx is canceled, Wait returns its error and consumes nothing.
 func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, error) {
 	if r.Op != OpTake && r.Op != OpReserve || r.HTTP != nil {
 		return Result{}, api.Refuse("only a take or a reservation can wait, and it needs Key or Keys instead of HTTP")
@@ -48,8 +49,8 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 	return out, nil
 }
 
-// Pause suspends the queue for the limit and key of a request, on every node, for up to ten minutes. It does not shorten an existing pause. It returns
-// the time until the pause ends.
+// Pause suspends the queue for the limit and key of a request, on every node, for up to ten
+// minutes. It does not shorten an existing pause. It returns the time until the pause ends.
 func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 	req, err := n.requestOf(&r)
 	if err != nil {
@@ -58,8 +59,9 @@ func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 	return n.waits.Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
 }
 
-// ReportRemaining lowers the bucket of a request to the number of tokens that the upstream provider has left, and returns the number of tokens that it
-// removed. It never raises the bucket, so it is safe to repeat. A negative number puts the bucket in debt.
+// ReportRemaining lowers the bucket of a request to the number of tokens that the upstream provider
+// has left, and returns the number of tokens that it removed. It never raises the bucket, so it is
+// safe to repeat. A negative number puts the bucket in debt.
 func (n *Node) ReportRemaining(r Request, remaining int64) (int64, error) {
 	req, err := n.requestOf(&r)
 	if err != nil {

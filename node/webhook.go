@@ -22,7 +22,8 @@ func (n *Node) newWebhooks() *webhook.Sender {
 	return s
 }
 
-// noteDenial passes a denial to the webhook sender. The limiter needs this indirection because it is created before the sender.
+// noteDenial passes a denial to the webhook sender. The limiter needs this indirection because it
+// is created before the sender.
 func (n *Node) noteDenial(l *limiter.Limit, key string, cost int64, level crdt.Milli) {
 	n.webhooks.NoteDenial(l, key, cost, level)
 }
@@ -33,7 +34,8 @@ func (n *Node) askSendsWebhooks(ctx context.Context, member gossip.Member) error
 	return err
 }
 
-// SendTestWebhook sends one signed event of the type webhook.test to the receiver of a config, and returns its webhook-id. It needs no node.
+// SendTestWebhook sends one signed event of the type webhook.test to the receiver of a config, and
+// returns its webhook-id. It needs no node.
 func SendTestWebhook(ctx context.Context, cfg *config.Config) (id string, err error) {
 	if cfg.Webhook == nil {
 		return "", errors.New("the config has no webhook section; add one with url and secret_env")

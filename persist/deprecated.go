@@ -8,7 +8,8 @@ import (
 
 // Size limits of a segment, in bytes.
 //
-// Deprecated: Use [segment.MaxClock] and [segment.MaxPayload]. An encoded segment always fits into [MaxValue].
+// Deprecated: Use [segment.MaxClock] and [segment.MaxPayload]. An encoded segment always fits into
+// [MaxValue].
 const (
 	MaxClock   = segment.MaxClock
 	MaxPayload = segment.MaxPayload

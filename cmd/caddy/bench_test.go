@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// BenchmarkProxiedRequest compares the CPU time of a proxied request, in interleaved rounds. Each iteration is one round: use -benchtime 21x.
+// BenchmarkProxiedRequest compares the CPU time of a proxied request, in interleaved rounds. Each
+// iteration is one round: use -benchtime 21x.
 func BenchmarkProxiedRequest(b *testing.B) {
 	const limits = "version: 1\nlimits: [{name: per-ip, key: ip, capacity: 1000, refill_rate: 1/m}]\n"
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
@@ -51,7 +52,8 @@ func BenchmarkProxiedRequest(b *testing.B) {
 	}
 }
 
-// costOfRequest sends requests from 2,500 addresses over 32 connections, and returns the CPU seconds that Caddy and the other processes use for one.
+// costOfRequest sends requests from 2,500 addresses over 32 connections, and returns the CPU
+// seconds that Caddy and the other processes use for one.
 func costOfRequest(c *instance, isLimited bool, others ...int) float64 {
 	const connections, requests = 32, 2500
 	transport := &http.Transport{MaxIdleConnsPerHost: connections}
@@ -93,8 +95,8 @@ func cpuSeconds(t testing.TB, pids []int) (sum float64) {
 	return sum
 }
 
-// BenchmarkThreeInstances reports what three Caddys admit, as a share of one sliding window's limit. For 20 s, each limit is offered 5 times its
-// rate, spread evenly over the instances.
+// BenchmarkThreeInstances reports what three Caddys admit, as a share of one sliding window's
+// limit. For 20 s, each limit is offered 5 times its rate, spread evenly over the instances.
 func BenchmarkThreeInstances(b *testing.B) {
 	const length = 20 * time.Second
 	windows := map[int]time.Duration{20: time.Second, 50: 10 * time.Second, 100: length} // by capacity

@@ -22,7 +22,8 @@ const (
 	asCaddy  = "TEST_BINARY_IS_CADDY"
 )
 
-// TestMain turns the test binary into Caddy on request, which saves linking a second one. Tests run in the repository's root.
+// TestMain turns the test binary into Caddy on request, which saves linking a second one. Tests run
+// in the repository's root.
 func TestMain(m *testing.M) {
 	if os.Getenv(asCaddy) != "" {
 		main()
@@ -36,7 +37,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// instance is one Caddy, with its own ports and directories. In a Caddyfile, $SITE, $API, $GOSSIP and $DIR stand for them.
+// instance is one Caddy, with its own ports and directories. In a Caddyfile, $SITE, $API, $GOSSIP
+// and $DIR stand for them.
 type instance struct {
 	t                        testing.TB
 	dir                      string

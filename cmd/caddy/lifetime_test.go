@@ -119,7 +119,8 @@ func TestALimitThatIsRemovedLaterDoesNotFailOpen(t *testing.T) {
 	c.expect("/closed", nil, 503)
 }
 
-// Caddy starts its apps in random order, so this takes several starts. Until the node has joined, it would deny quotas.
+// Caddy starts its apps in random order, so this takes several starts. Until the node has joined,
+// it would deny quotas.
 func TestTheFirstRequestWaitsForTheNode(t *testing.T) {
 	t.Parallel()
 	peer := process.Start(t, process.Options{Node: "ordinary", Config: quota})
@@ -142,7 +143,8 @@ func TestTheFirstRequestWaitsForTheNode(t *testing.T) {
 	}
 }
 
-// Caddy itself resets some connections while it replaces its listeners. If usage equals the responses, no lost request has reached the module.
+// Caddy itself resets some connections while it replaces its listeners. If usage equals the
+// responses, no lost request has reached the module.
 func TestReloadsUnderLoadLoseNoUsage(t *testing.T) {
 	t.Parallel()
 	plain, text := caddyfile("", "respond ok"), caddyfile(edge(""), limited)

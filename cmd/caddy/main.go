@@ -1,6 +1,8 @@
-// Command caddy is the standard Caddy with the module of package openclaw, which limits requests with a node in the same process.
+// Command caddy is the standard Caddy with the module of package openclaw, which limits requests
+// with a node in the same process.
 //
-// It is a Go module of its own, so that other users of the repository do not depend on Caddy. Releases do not include it.
+// It is a Go module of its own, so that other users of the repository do not depend on Caddy.
+// Releases do not include it.
 package main
 
 import (

@@ -69,7 +69,8 @@ func TestEachReloadDecidesOnTheDefaultPort(t *testing.T) {
 	}
 }
 
-// Caddy starts its apps in random order, so this takes several reloads. The requests bypass the limit's matcher.
+// Caddy starts its apps in random order, so this takes several reloads. The requests bypass the
+// limit's matcher.
 func TestNoVisitorReachesTheAPIDuringAReload(t *testing.T) {
 	plain := caddyfile(withoutHTTP, limited)
 	c := onDefaultPort(t).run(plain)

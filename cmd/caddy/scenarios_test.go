@@ -30,11 +30,12 @@ type sharedStep struct {
 	Members map[string][]string
 }
 
-// lacking holds the routes whose scenarios need what the module does not have: Count, Size, or ignoring a configured key. The limit of tenant-config
-// is in another file.
+// lacking holds the routes whose scenarios need what the module does not have: Count, Size, or
+// ignoring a configured key. The limit of tenant-config is in another file.
 var lacking = regexp.MustCompile(`^/(failed|successful|sized|unused|tenant-config)/`)
 
-// TestSharedScenarios plays the scenarios of all middleware, which testnet/internal/frameworks describes, with that package's limits.
+// TestSharedScenarios plays the scenarios of all middleware, which testnet/internal/frameworks
+// describes, with that package's limits.
 func TestSharedScenarios(t *testing.T) {
 	t.Parallel()
 	var table struct {

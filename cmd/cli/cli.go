@@ -9,7 +9,8 @@
 //		Cost  int64  `placeholder:"N" help:"Tokens to take."` // --cost=N
 //	}
 //
-// A field is a flag, unless it has the tag arg or cmd. A command may have subcommands. The other tags are:
+// A field is a flag, unless it has the tag arg or cmd. A command may have subcommands. The other
+// tags are:
 //
 //	name         overrides the name derived from the field, such as --data-dir for DataDir
 //	short        one letter: -o
@@ -24,8 +25,8 @@
 //	requires     on a command, inherited by its subcommands: completes the sentence "Requires …" at the end of the help
 //	complete     the kind of value for shell completion, which Complete passes to its callback
 //
-// The libraries that parse into structs look up methods by name. That makes the linker keep every method of every package, which would make the
-// openclaw-edge binary about 50% larger.
+// The libraries that parse into structs look up methods by name. That makes the linker keep every
+// method of every package, which would make the openclaw-edge binary about 50% larger.
 package cli
 
 import (
@@ -68,7 +69,8 @@ type Value struct {
 	field                reflect.Value
 }
 
-// New returns the root command of a program. target is a pointer to the struct that declares its flags, arguments and commands.
+// New returns the root command of a program. target is a pointer to the struct that declares its
+// flags, arguments and commands.
 func New(name, help string, target any) *Command {
 	c := &Command{Name: name, Help: help, Struct: target}
 	c.Flags = []*Value{{Name: "help", Short: "h", Help: "Show context-sensitive help.", field: reflect.ValueOf(&c.help).Elem()}}
@@ -123,7 +125,8 @@ func newValue(field reflect.Value, kind reflect.StructField) *Value {
 
 var wordEnd = regexp.MustCompile("([a-z])([A-Z])")
 
-// nameOf returns the command-line name of a field: its name tag, or else its Go name in kebab case, such as data-dir for DataDir.
+// nameOf returns the command-line name of a field: its name tag, or else its Go name in kebab case,
+// such as data-dir for DataDir.
 func nameOf(field reflect.StructField) string {
 	if name := field.Tag.Get("name"); name != "" {
 		return name
@@ -139,8 +142,8 @@ func (c *Command) Path() string {
 	return c.Parent.Path() + " " + c.Name
 }
 
-// Details returns the paragraphs that follow Help in the command's own help: the result of Struct's method Help, if it has one, and what the
-// command requires.
+// Details returns the paragraphs that follow Help in the command's own help: the result of Struct's
+// method Help, if it has one, and what the command requires.
 func (c *Command) Details() (text string) {
 	if s, ok := c.Struct.(interface{ Help() string }); ok {
 		text = s.Help()
@@ -151,7 +154,8 @@ func (c *Command) Details() (text string) {
 	return text
 }
 
-// Examples returns lines for a shell, including comments: the result of Struct's method Examples, if it has one.
+// Examples returns lines for a shell, including comments: the result of Struct's method Examples,
+// if it has one.
 func (c *Command) Examples() string {
 	if s, ok := c.Struct.(interface{ Examples() string }); ok {
 		return s.Examples()

@@ -94,7 +94,8 @@ func TestCommandsOfCommandsAreCompleted(t *testing.T) {
 	}
 }
 
-// docker's --env-file keeps the quotes around a value, and the carriage return of a file written on Windows.
+// docker's --env-file keeps the quotes around a value, and the carriage return of a file written on
+// Windows.
 func TestVariablesMayComeFromAnEnvFile(t *testing.T) {
 	for _, saved := range []string{"edge-7", `"edge-7"`, "'edge-7'", "edge-7 ", "edge-7\r"} {
 		t.Setenv("CLI_TEST_NODE", saved)

@@ -2,8 +2,9 @@ package cli
 
 import "strings"
 
-// Complete returns the shell completions for the last of words, as pairs of a candidate and its help text. For a flag or argument with a complete
-// tag, it gets the candidates by calling the function names with the tag's value. An empty result means that the word is a file name or free text.
+// Complete returns the shell completions for the last of words, as pairs of a candidate and its
+// help text. For a flag or argument with a complete tag, it gets the candidates by calling the
+// function names with the tag's value. An empty result means that the word is a file name or free text.
 func (c *Command) Complete(words []string, names func(at *Command, what string) []string) (all [][2]string) {
 	if len(words) == 0 {
 		words = []string{""}

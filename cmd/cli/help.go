@@ -104,7 +104,8 @@ func (p *printer) section(title string, rows [][2]string) {
 	}
 }
 
-// flagRows returns the help rows of the inherited flags, an empty row, and the rows of the command's own flags.
+// flagRows returns the help rows of the inherited flags, an empty row, and the rows of the
+// command's own flags.
 func (c *Command) flagRows() [][2]string {
 	switch {
 	case c.Parent == nil:
@@ -148,7 +149,8 @@ func (p *printer) groups(c *Command) {
 	}
 }
 
-// columns prints a table with two columns. An entry that is too wide for the left column gets a line of its own.
+// columns prints a table with two columns. An entry that is too wide for the left column gets a
+// line of its own.
 func (p *printer) columns(rows [][2]string) {
 	const indent, gap = 2, 4
 	widest, left := max(30, (p.width-indent)*3/8), 0

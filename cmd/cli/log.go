@@ -5,8 +5,9 @@ import (
 	"log/slog"
 )
 
-// Logger returns a logger that writes records of the given level (debug, info, warn or error) and above, in the given format (text or json). It does
-// not validate its arguments, because the enum tags of the flags have done so.
+// Logger returns a logger that writes records of the given level (debug, info, warn or error) and
+// above, in the given format (text or json). It does not validate its arguments, because the enum
+// tags of the flags have done so.
 func Logger(out io.Writer, level, format string) *slog.Logger {
 	var least slog.Level
 	_ = least.UnmarshalText([]byte(level))

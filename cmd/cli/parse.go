@@ -26,7 +26,8 @@ type wordError struct {
 // Word returns the word without credentials, so that a program can add a hint of its own.
 func (e wordError) Word() string { return api.Redact(e.word) }
 
-// Typed rewrites two forms that users commonly try: "help take" becomes "take --help", and "--version" becomes "version".
+// Typed rewrites two forms that users commonly try: "help take" becomes "take --help", and
+// "--version" becomes "version".
 func Typed(args []string) []string {
 	switch {
 	case len(args) == 1 && args[0] == "--version":
@@ -37,8 +38,9 @@ func Typed(args []string) []string {
 	return args
 }
 
-// Parse fills the program's struct from args, the environment and the defaults, in that order of precedence. It returns the selected command. With an
-// error, it returns the innermost command that was recognized. Parse must be called only once.
+// Parse fills the program's struct from args, the environment and the defaults, in that order of
+// precedence. It returns the selected command. With an error, it returns the innermost command that
+// was recognized. Parse must be called only once.
 func (c *Command) Parse(args []string) (*Command, error) {
 	l := line{at: c}
 	for _, word := range args {
@@ -158,8 +160,8 @@ func resembles(typed, known string) bool {
 	return strings.HasPrefix(known, typed) || api.Nearest(typed, []string{known}) != ""
 }
 
-// nextArg returns the argument that the next word would set, or nil. The values of a list argument must be adjacent, so that "forget edge-1 --force
-// false" does not forget a node called false.
+// nextArg returns the argument that the next word would set, or nil. The values of a list argument
+// must be adjacent, so that "forget edge-1 --force false" does not forget a node called false.
 func (l *line) nextArg() *Value {
 	for _, a := range l.at.Args {
 		if !a.given || a.many() && a == l.arg {
@@ -205,7 +207,8 @@ func unknown(what, word string, near []string) error {
 	return wordError{fmt.Errorf("unknown %s %s%s", what, shown, suggestion), word}
 }
 
-// fill sets each flag and argument that was not on the command line from its environment variable, or else to its default.
+// fill sets each flag and argument that was not on the command line from its environment variable,
+// or else to its default.
 func (c *Command) fill() error {
 	for _, v := range slices.Concat(c.allFlags(), c.Args) {
 		text, found := os.LookupEnv(v.Env)
@@ -229,7 +232,8 @@ func (c *Command) fill() error {
 	return nil
 }
 
-// check returns an error if a required flag, argument or subcommand is missing, or if a value is not in its enum.
+// check returns an error if a required flag, argument or subcommand is missing, or if a value is
+// not in its enum.
 func (c *Command) check() error {
 	var flags, args, commands []string
 	for _, v := range slices.Concat(c.allFlags(), c.Args) {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Repeated is a flag that may be given several times. Unlike with []string, a comma is part of the value.
+// Repeated is a flag that may be given several times. Unlike with []string, a comma is part of the
+// value.
 type Repeated []string
 
 // set parses text and stores the result in the struct field.
@@ -68,7 +69,8 @@ func (v *Value) set(text string) error {
 // leadingZeros matches a zero-padded decimal number.
 var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d[\d_]*)$`)
 
-// unpadded removes leading zeros, so that strconv reads 010 as ten and not as octal. 0x10 and 1_000 keep their meaning.
+// unpadded removes leading zeros, so that strconv reads 010 as ten and not as octal. 0x10 and 1_000
+// keep their meaning.
 func unpadded(text string) string { return leadingZeros.ReplaceAllString(text, "$1$2") }
 
 // numberError converts an error from strconv into a message for the user.

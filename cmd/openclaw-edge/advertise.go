@@ -13,17 +13,20 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// dnsPatience is how long a starting node waits for the name in --advertise. It is below the 90 s that systemd allows for a start by default.
+// dnsPatience is how long a starting node waits for the name in --advertise. It is below the 90 s
+// that systemd allows for a start by default.
 const dnsPatience = 60 * time.Second
 
-// hostName matches what DNS could ever resolve. It excludes IP addresses, also mistyped ones such as 10.0.0.256.
+// hostName matches what DNS could ever resolve. It excludes IP addresses, also mistyped ones such
+// as 10.0.0.256.
 var hostName = regexp.MustCompile(`^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$`)
 
 // lookupFunc is net.Resolver.LookupNetIP.
 type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// resolveAdvertise waits until the name in c.Advertise resolves, because the node rejects one that does not exist. The config file may change during
-// the wait, so it reads c again. Anything but a name is left for the node to use or reject.
+// resolveAdvertise waits until the name in c.Advertise resolves, because the node rejects one that
+// does not exist. The config file may change during the wait, so it reads c again. Anything but a
+// name is left for the node to use or reject.
 func (f *flags) resolveAdvertise(ctx context.Context, c *config.Config, log *slog.Logger, lookup lookupFunc) error {
 	host, _, _ := net.SplitHostPort(c.Advertise) // f.config has checked it
 	if !hostName.MatchString(host) {
@@ -38,7 +41,8 @@ func (f *flags) resolveAdvertise(ctx context.Context, c *config.Config, log *slo
 	return err
 }
 
-// awaitName looks up host every second, until it has an address, dnsPatience has passed or ctx ends. It logs the first failure.
+// awaitName looks up host every second, until it has an address, dnsPatience has passed or ctx
+// ends. It logs the first failure.
 func awaitName(ctx context.Context, host string, log *slog.Logger, lookup lookupFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsPatience)
 	defer cancel()

@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// warnOfOutdatedVersion warns if a cluster that runs the file against would reject c because of its version. Files with neither a version nor a join list
-// are taken to be for a single node, which applies any version.
+// warnOfOutdatedVersion warns if a cluster that runs the file against would reject c because of its
+// version. Files with neither a version nor a join list are taken to be for a single node, which
+// applies any version.
 func (r *checkReport) warnOfOutdatedVersion(c *config.Config, against string) {
 	old, _, err := config.ReadPolicy(against)
 	isForOneNode := old.LimitsVersion == 0 && len(c.Join) == 0

@@ -24,7 +24,8 @@ limits:
 plans: {pro: {monthly: 50000}}
 `
 
-// mistakenFile returns the next version of correctFile with one edit. If old is empty, the edit is appended.
+// mistakenFile returns the next version of correctFile with one edit. If old is empty, the edit is
+// appended.
 func mistakenFile(old, edit string) string {
 	text := strings.Replace(correctFile, "version: 1", "version: 2", 1)
 	if old == "" {
@@ -33,7 +34,8 @@ func mistakenFile(old, edit string) string {
 	return strings.Replace(text, old, edit, 1)
 }
 
-// runOnFile runs the program with a config file as its last argument. It returns the output and the exit code, which is -1 if it keeps running.
+// runOnFile runs the program with a config file as its last argument. It returns the output and the
+// exit code, which is -1 if it keeps running.
 func runOnFile(t *testing.T, text string, args ...string) (string, int) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "edge.yaml")

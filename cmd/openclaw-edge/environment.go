@@ -12,13 +12,15 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// assignment matches a line of systemd's EnvironmentFile. As there, a line with "export" assigns nothing.
+// assignment matches a line of systemd's EnvironmentFile. As there, a line with "export" assigns
+// nothing.
 var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:"(.*)"|'(.*)'|(.*?))[ \t]*$`)
 
 // escaped matches what needs a backslash between double quotes.
 var escaped = regexp.MustCompile(`\\([\\"$\x60])`)
 
-// loadEnvironment gives this process the variables that the systemd unit would give a node with this config file. Those that are set keep their values.
+// loadEnvironment gives this process the variables that the systemd unit would give a node with
+// this config file. Those that are set keep their values.
 func loadEnvironment(configFile string) {
 	text, _ := config.ReadFile(filepath.Join(filepath.Dir(configFile), "environment")) // without it, the config's errors name the missing variables
 	for _, m := range slices.Backward(assignment.FindAllStringSubmatch(string(text), -1)) {
@@ -34,8 +36,9 @@ var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT|PORT_\d+_
 // padding matches the words that similar programs have in such names.
 var padding = regexp.MustCompile(`^EDGE_|_(ADDR|ADDRESS|NAME)$`)
 
-// misspelledVariables returns a warning for each variable of environ that nothing reads, and that resembles one of the node's which is not set.
-// Call it after config.Read, which keeps the text of a pipe.
+// misspelledVariables returns a warning for each variable of environ that nothing reads, and that
+// resembles one of the node's which is not set. Call it after config.Read, which keeps the text of
+// a pipe.
 func misspelledVariables(environ []string, configFile string) (warnings []string) {
 	const prefix = "OPENCLAW_"
 	text, _ := config.ReadFile(configFile) // config.Read reports the error

@@ -30,7 +30,8 @@ func TestVotingWorksWithTheFirstConfigsOfTheDocuments(t *testing.T) {
 	}
 }
 
-// The IDs of limitations and defects mean nothing to a newcomer. They may appear only as anchors, which are in lower case.
+// The IDs of limitations and defects mean nothing to a newcomer. They may appear only as anchors,
+// which are in lower case.
 func TestTheFirstDocumentsShowNoIDs(t *testing.T) {
 	all := documents(t)
 	id := regexp.MustCompile(`\b[LD]\d+\b`)

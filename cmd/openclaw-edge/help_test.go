@@ -24,7 +24,8 @@ func withSubcommands(c *cli.Command) []*cli.Command {
 	return all
 }
 
-// typedPath returns the words that a user types to run a command. The exporter is a separate program, so its path lacks "openclaw-edge".
+// typedPath returns the words that a user types to run a command. The exporter is a separate
+// program, so its path lacks "openclaw-edge".
 func typedPath(c *cli.Command) string {
 	return strings.TrimSpace("openclaw-edge " + strings.TrimSpace(strings.TrimPrefix(c.Path(), "openclaw-edge")))
 }

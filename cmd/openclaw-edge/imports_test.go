@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// layers is what each package may import of this module. Packages that are not listed go by the line of the directory
-// above them. crdt, gossip and persist do not know each other, but for crdt/wire and persist/datafile.
+// layers is what each package may import of this module. Packages that are not listed go by the
+// line of the directory above them. crdt, gossip and persist do not know each other, but for
+// crdt/wire and persist/datafile.
 var layers = map[string][]string{
 	"crdt":    {"crdt/..."},
 	"gossip":  {"gossip/protocol", "persist/datafile"},

@@ -53,7 +53,8 @@ openclaw-edge init production --renew`
 
 func (c *initCmd) run(program *cli.Command, args []string) error {
 	settings := setup.Settings{Cluster: c.Cluster, NoTLS: c.NoTLS, KVAccount: c.KVAccount, KVNamespace: c.KVNamespace, RedisURL: c.RedisURL}
-	// Every command inherits the node's flags. Ignoring one, such as --redis, would yield another cluster than was asked for.
+	// Every command inherits the node's flags. Ignoring one, such as --redis, would yield another
+	// cluster than was asked for.
 	for _, flag := range program.Flags {
 		switch given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg+"=", "--"+flag.Name+"=") }); {
 		case !given:

@@ -13,8 +13,9 @@ const (
 	logLastWait = 2 * time.Second       // how long a stopping node waits for the queue to be written
 )
 
-// logWriter keeps a hung disk or a full pipe from blocking the goroutines that log, which include refill and gossip. As long as the output keeps up, a
-// line has been written when Write returns, so a crash loses no lines.
+// logWriter keeps a hung disk or a full pipe from blocking the goroutines that log, which include
+// refill and gossip. As long as the output keeps up, a line has been written when Write returns, so
+// a crash loses no lines.
 type logWriter struct {
 	out     io.Writer
 	dropped func(lines int) // reports the number of dropped lines once the output works again; it may log
@@ -26,7 +27,8 @@ type logWriter struct {
 	behind bool          // a caller has timed out waiting on the idle channel, so Write no longer waits
 }
 
-// Write queues a line for the output. It never returns an error, because a failure of the log cannot be reported anywhere.
+// Write queues a line for the output. It never returns an error, because a failure of the log
+// cannot be reported anywhere.
 func (w *logWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	if w.queue.Len() < maxLogQueue {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// In a package, all links of the manual and the runbook work. The pages for contributors lose only their links to source files.
+// In a package, all links of the manual and the runbook work. The pages for contributors lose only
+// their links to source files.
 func TestLinksOfTheShippedManualWork(t *testing.T) {
 	shipped := filepath.Join(t.TempDir(), "manual")
 	if out, err := exec.CommandContext(t.Context(), tier.Tool(t, "bash"), "deploy/manual.sh", shipped).CombinedOutput(); err != nil {

@@ -16,16 +16,19 @@ import (
 	"github.com/openclaw/edge/node"
 )
 
-// These settings apply to the whole process, so they belong to the program. An embedded node leaves them to its host.
+// These settings apply to the whole process, so they belong to the program. An embedded node leaves
+// them to its host.
 
-// memoryShare of what a container or a unit may use is the heap's. The rest is for stacks, and for what Go has not given back yet.
+// memoryShare of what a container or a unit may use is the heap's. The rest is for stacks, and for
+// what Go has not given back yet.
 const memoryShare = 0.9
 
 // codeBytes is the resident part of the executable, which Go's memory limit does not count.
 const codeBytes = 32 << 20
 
-// limitMemory has Go collect garbage more often near --max-memory and the limit of the container or unit, instead of being killed there. GOMEMLIMIT
-// comes first. For the rest of the process's life, it follows the heap after each collection, and a resize each second.
+// limitMemory has Go collect garbage more often near --max-memory and the limit of the container or
+// unit, instead of being killed there. GOMEMLIMIT comes first. For the rest of the process's life,
+// it follows the heap after each collection, and a resize each second.
 func limitMemory(maxMemory int64, log *slog.Logger) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
@@ -59,7 +62,8 @@ func notifyCollections(collected chan<- struct{}) {
 	})
 }
 
-// containerShare returns memoryShare, unless AUTOMEMLIMIT has another share. Any other value of that, such as "off", gives 0.
+// containerShare returns memoryShare, unless AUTOMEMLIMIT has another share. Any other value of
+// that, such as "off", gives 0.
 func containerShare() float64 {
 	text, isSet := os.LookupEnv("AUTOMEMLIMIT")
 	if !isSet {
@@ -78,8 +82,9 @@ type memoryLimits struct {
 	share           float64 // of the container's limit; 0 ignores that limit
 }
 
-// forCollector returns Go's memory limit for a live heap. Stored data loads even above --max-memory, so the result follows a larger heap, up to the
-// container's limit. Otherwise the collector would never rest.
+// forCollector returns Go's memory limit for a live heap. Stored data loads even above
+// --max-memory, so the result follows a larger heap, up to the container's limit. Otherwise the
+// collector would never rest.
 func (l memoryLimits) forCollector(live int64) int64 {
 	const noLimit = 1 << 50 // more than any container has
 	container := int64(math.MaxInt64)
@@ -94,18 +99,21 @@ func (l memoryLimits) forCollector(live int64) int64 {
 	return min(container, max(wanted, needed))
 }
 
-// By default, Go lets the heap double between collections. Most of a large node's heap is long-lived buckets, so that would waste half of its memory.
+// By default, Go lets the heap double between collections. Most of a large node's heap is
+// long-lived buckets, so that would waste half of its memory.
 const (
 	heapGrowthPercent = 25
 	heapGrowthBytes   = 32 << 20 // a small heap may still grow by this much, because frequent collections would save little
 )
 
-// gcPercent returns the value of GOGC for a live heap of the given size in bytes. It never exceeds Go's default.
+// gcPercent returns the value of GOGC for a live heap of the given size in bytes. It never exceeds
+// Go's default.
 func gcPercent(live uint64) int {
 	return int(max(heapGrowthPercent, 100*heapGrowthBytes/max(live, heapGrowthBytes)))
 }
 
-// limitHeapGrowth applies gcPercent now and after every collection, unless GOGC is set. A memory limit still applies.
+// limitHeapGrowth applies gcPercent now and after every collection, unless GOGC is set. A memory
+// limit still applies.
 func limitHeapGrowth() {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -121,13 +129,15 @@ func liveHeap() uint64 {
 }
 
 func afterCollection(f func()) {
-	// The next collection frees this object. It is a pointer because the runtime packs small objects without pointers together.
+	// The next collection frees this object. It is a pointer because the runtime packs small
+	// objects without pointers together.
 	runtime.AddCleanup(new(*byte), func(struct{}) { f() }, struct{}{})
 }
 
 var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?))?b?$`)
 
-// parseMaxMemory returns the value for config.Config.MaxMemory. As in Kubernetes, M is a million bytes, and Mi is 2^20.
+// parseMaxMemory returns the value for config.Config.MaxMemory. As in Kubernetes, M is a million
+// bytes, and Mi is 2^20.
 func parseMaxMemory(text string) (int64, error) {
 	switch text {
 	case "", "off", "0":

@@ -15,11 +15,13 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// applications maps each command that starts a guide's web application to the port that the guide gives for it.
+// applications maps each command that starts a guide's web application to the port that the guide
+// gives for it.
 var applications = map[string]string{"node app.mjs": "3000", ".venv/bin/python -m uvicorn main:app": "8000"}
 
-// programs writes the JavaScript and Python files of a page, each named in its first line, and provides the packages that they import.
-// The pages install these with npm and pip, which need a network; the clients' own tests cover that installation.
+// programs writes the JavaScript and Python files of a page, each named in its first line, and
+// provides the packages that they import. The pages install these with npm and pip, which need a
+// network; the clients' own tests cover that installation.
 func (r *reader) programs(text string) {
 	r.t.Helper()
 	typed := strings.Join(blocks(text, "console"), "")
@@ -76,8 +78,8 @@ func (r *reader) link(name, target string) {
 	}
 }
 
-// serve runs a web application until all commands of the manual page have been run, and waits until it listens. It sends no request, which would
-// consume a token.
+// serve runs a web application until all commands of the manual page have been run, and waits until
+// it listens. It sends no request, which would consume a token.
 func (r *reader) serve(text, port string) {
 	r.t.Helper()
 	var out program.Output

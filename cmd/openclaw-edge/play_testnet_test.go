@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// startTestnet runs openclaw-testnet until the page ends, and exports the addresses that it prints, as the tutorial's reader does.
+// startTestnet runs openclaw-testnet until the page ends, and exports the addresses that it prints,
+// as the tutorial's reader does.
 func (r *reader) startTestnet(flags string) {
 	r.t.Helper()
 	tier.Tool(r.t, "jq")

@@ -13,8 +13,10 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// withFreePorts extends the error of a node that has exited. It lists all of the node's addresses that other programs use, and suggests flags with the
-// next free ports. The original error names only the first conflict; with the full list, a second node on the same machine starts at the second attempt.
+// withFreePorts extends the error of a node that has exited. It lists all of the node's addresses
+// that other programs use, and suggests flags with the next free ports. The original error names
+// only the first conflict; with the full list, a second node on the same machine starts at the
+// second attempt.
 func withFreePorts(err error, c *config.Config) error {
 	if err == nil {
 		return nil
@@ -47,7 +49,8 @@ func withFreePorts(err error, c *config.Config) error {
 		err, strings.Join(busy, ", "), strings.Join(free, " "))
 }
 
-// preventsStart reports whether the node needs any of the busy addresses. Without an envoy section, it can do without the default gRPC address.
+// preventsStart reports whether the node needs any of the busy addresses. Without an envoy section,
+// it can do without the default gRPC address.
 func preventsStart(busy []string, c *config.Config) bool {
 	if c.Envoy == nil && c.GRPC == config.Default().GRPC && slices.Equal(busy, []string{c.GRPC}) {
 		return false
@@ -55,8 +58,8 @@ func preventsStart(busy []string, c *config.Config) bool {
 	return len(busy) > 0
 }
 
-// nextFree returns address with the next higher port that is free and not in the set ours, which holds this node's ports. It adds the chosen port to
-// that set.
+// nextFree returns address with the next higher port that is free and not in the set ours, which
+// holds this node's ports. It adds the chosen port to that set.
 func nextFree(address string, ours map[string]bool) string {
 	host, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)
@@ -70,7 +73,8 @@ func nextFree(address string, ours map[string]bool) string {
 	return net.JoinHostPort(host, "0") // port 0 lets the system choose
 }
 
-// inUse reports whether another program listens on address. It tries TCP and UDP, because gossip needs both.
+// inUse reports whether another program listens on address. It tries TCP and UDP, because gossip
+// needs both.
 func inUse(address string) bool {
 	var try net.ListenConfig
 	l, err := try.Listen(context.Background(), "tcp", address)

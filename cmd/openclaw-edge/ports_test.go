@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// When a second node starts on the same machine, a single error names all busy ports and suggests flags that work.
+// When a second node starts on the same machine, a single error names all busy ports and suggests
+// flags that work.
 func TestAllBusyPortsAreNamedAtOnce(t *testing.T) {
 	for range 10 { // another program may take a port that was just free
 		if namesAllBusyPorts(t) {
@@ -57,7 +58,8 @@ func namesAllBusyPorts(t *testing.T) bool {
 	return withFreePorts(failed, &c) == failed //nolint:errorlint // with no busy port, the error is returned unwrapped
 }
 
-// An error that has another cause, such as the node's removal from its cluster, must not blame a port that the node does not need.
+// An error that has another cause, such as the node's removal from its cluster, must not blame a
+// port that the node does not need.
 func TestUnneededGRPCPortIsNotBlamed(t *testing.T) {
 	c := config.Default()
 	if preventsStart([]string{c.GRPC}, &c) {

@@ -25,8 +25,9 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// redisClient describes how to run the example for one language from the Redis documentation page. The program reads lines such as "ann 300 2", makes 300
-// calls for the user from each of 2 concurrent callers, and prints how many were allowed, or the error that a call raised.
+// redisClient describes how to run the example for one language from the Redis documentation page.
+// The program reads lines such as "ann 300 2", makes 300 calls for the user from each of 2
+// concurrent callers, and prints how many were allowed, or the error that a call raised.
 type redisClient struct {
 	language string   // the language of the code block in the page
 	has      []string // a command that succeeds where the library is installed
@@ -137,10 +138,12 @@ func allowed(ctx context.Context, user string) (bool, error) {
 	return err == nil && reply[0] == 0, err
 }
 
-// example calls a documentation example repeatedly for a user, from each of the concurrent callers, and returns how many calls were allowed.
+// example calls a documentation example repeatedly for a user, from each of the concurrent callers,
+// and returns how many calls were allowed.
 type example func(user string, calls, callers int) (passed int, err error)
 
-// startExample starts an example that connects to the Redis port at address. It uses token unless that is empty.
+// startExample starts an example that connects to the Redis port at address. It uses token unless
+// that is empty.
 type startExample func(t *testing.T, address, token string) example
 
 // forEachExample runs a test with the example of each language whose library is installed.
@@ -170,7 +173,8 @@ func forEachExample(t *testing.T, test func(*testing.T, startExample)) {
 func startGoExample(t *testing.T, address, token string) example {
 	o := edge.Options()
 	options := redis.Options{Addr: address, Password: token, ContextTimeoutEnabled: o.ContextTimeoutEnabled, DialerRetries: o.DialerRetries, MaxRetries: -1}
-	// The default pool grows with the processors, and gives up after seconds. With this one, only the example's own deadline ends a wait.
+	// The default pool grows with the processors, and gives up after seconds. With this one, only
+	// the example's own deadline ends a wait.
 	options.PoolSize, options.PoolTimeout = 1, time.Hour
 	edge.Close()
 	edge = redis.NewClient(&options)
@@ -240,7 +244,8 @@ func startRedisPort(t *testing.T, config string) (*process.Node, string) {
 	return process.Start(t, process.Options{Config: config, Env: []string{"OPENCLAW_REDIS=" + address, "TOKEN_OF_THE_NODE=" + apiToken}}), address
 }
 
-// The examples enforce the limit, fail open while the node hangs or is down, and enforce the limit again when it is back.
+// The examples enforce the limit, fail open while the node hangs or is down, and enforce the limit
+// again when it is back.
 func TestExamplesForRedisClients(t *testing.T) {
 	seeds.SkipSlow(t)
 	forEachExample(t, func(t *testing.T, start startExample) {
@@ -279,8 +284,9 @@ func TestExamplesForRedisClients(t *testing.T) {
 	})
 }
 
-// While a node hangs, no caller waits for another. If they took turns, their timeouts would add up to 80 s, which is more than patience.
-// The calls that failed open are not sent again, where they would consume tokens.
+// While a node hangs, no caller waits for another. If they took turns, their timeouts would add up
+// to 80 s, which is more than patience. The calls that failed open are not sent again, where they
+// would consume tokens.
 func TestExamplesForRedisClientsFailOpenForManyCallers(t *testing.T) {
 	seeds.SkipSlow(t)
 	const calls, callers = 5, 64
@@ -306,7 +312,8 @@ func TestExamplesForRedisClientsFailOpenForManyCallers(t *testing.T) {
 	})
 }
 
-// An example that mistook a wrong token or limit name for an outage would silently let every request pass.
+// An example that mistook a wrong token or limit name for an outage would silently let every
+// request pass.
 func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 	seeds.SkipSlow(t)
 	const withToken = "\napi: {token_env: TOKEN_OF_THE_NODE, require_token: true}"
@@ -373,8 +380,9 @@ edge.disconnect();
 	}
 }
 
-// asker starts the program of a redisClient, and returns a function that calls it. The test fails if a response takes longer than patience. With the
-// examples' timeouts, five calls to a hung node take a twentieth of that time.
+// asker starts the program of a redisClient, and returns a function that calls it. The test fails
+// if a response takes longer than patience. With the examples' timeouts, five calls to a hung node
+// take a twentieth of that time.
 func asker(t *testing.T, cmd *exec.Cmd) example {
 	var log program.Output
 	cmd.Stderr = &log

@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The command lines of testdata/released.txt keep their meaning: the requests that they send, their JSON output and their exit status.
-// Help and error messages may be reworded, as long as they name the same flags and values.
+// The command lines of testdata/released.txt keep their meaning: the requests that they send, their
+// JSON output and their exit status. Help and error messages may be reworded, as long as they name
+// the same flags and values.
 func TestReleasedCommandLines(t *testing.T) {
 	tier.Integration(t)
 	recorded, err := os.ReadFile("testdata/released.txt")

@@ -8,9 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stopPreempting sets the scheduling policy of the process to SCHED_BATCH, unless the operator has chosen a policy or a nice value. The node keeps its
-// share of the CPU, but no longer preempts a proxy on the same core for each request. The proxy finishes its pending events first, and the node then
-// answers their requests in one batch.
+// stopPreempting sets the scheduling policy of the process to SCHED_BATCH, unless the operator has
+// chosen a policy or a nice value. The node keeps its share of the CPU, but no longer preempts a
+// proxy on the same core for each request. The proxy finishes its pending events first, and the
+// node then answers their requests in one batch.
 func stopPreempting() error {
 	for range 3 { // repeat, because a thread that starts during a pass may inherit the old policy
 		threads, err := os.ReadDir("/proc/self/task")

@@ -18,8 +18,8 @@ const (
 	serviceDir  = "/etc/openclaw-edge"
 )
 
-// warnIfServiceCannotRead reads the service's config again as its user, because root's check passes whatever permissions the files have. It only
-// warns, since a drop-in may choose another user.
+// warnIfServiceCannotRead reads the service's config again as its user, because root's check passes
+// whatever permissions the files have. It only warns, since a drop-in may choose another user.
 func (r *checkReport) warnIfServiceCannotRead(file string) error {
 	path, _ := filepath.Abs(file)
 	service, _ := user.Lookup(serviceUser)

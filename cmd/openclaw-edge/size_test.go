@@ -15,7 +15,8 @@ import (
 	"testing"
 )
 
-// redisUsers have a redis.Store in their code, and so the wrappers for the 650 methods of go-redis's client.
+// redisUsers have a redis.Store in their code, and so the wrappers for the 650 methods of
+// go-redis's client.
 var redisUsers = []string{"persist/redis", "node/config", "node/internal/storage"}
 
 type compiledPackage struct {
@@ -23,8 +24,9 @@ type compiledPackage struct {
 	GoFiles                 []string
 }
 
-// If a type reaches a generic pointer, such as atomic.Pointer[T] or weak.Pointer[T], the compiler generates wrappers for all methods that T embeds.
-// It does so again in every package that uses the type, even if the way there is an unexported field or method. That can double the build time.
+// If a type reaches a generic pointer, such as atomic.Pointer[T] or weak.Pointer[T], the compiler
+// generates wrappers for all methods that T embeds. It does so again in every package that uses the
+// type, even if the way there is an unexported field or method. That can double the build time.
 func TestCompiledPackagesStaySmall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it may have to compile the program, as with -race; run go test without -short")
@@ -45,7 +47,8 @@ func TestCompiledPackagesStaySmall(t *testing.T) {
 	}
 }
 
-// compiledPackages returns the packages of this module that the program is made of. The build cache has them, since this test is linked with them.
+// compiledPackages returns the packages of this module that the program is made of. The build cache
+// has them, since this test is linked with them.
 func compiledPackages(t *testing.T) []compiledPackage {
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles", module+"cmd/openclaw-edge")
 	out, err := list.Output()

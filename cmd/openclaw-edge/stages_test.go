@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The CI workflow must list every stage of testnet/test.sh, or that stage would never run on a pull request. The test gets the stages from the usage
-// message that the script prints for an unknown one.
+// The CI workflow must list every stage of testnet/test.sh, or that stage would never run on a pull
+// request. The test gets the stages from the usage message that the script prints for an unknown one.
 func TestTheWorkflowRunsEveryStage(t *testing.T) {
 	tier.Tool(t, "bash")
 	usage, err := exec.CommandContext(t.Context(), "bash", filepath.Join(root, "testnet/test.sh"), "unknown").CombinedOutput()

@@ -20,12 +20,14 @@ func tuneForAlerts(cfg *local.Config) {
 		if tune != nil {
 			tune(c)
 		}
-		// A restarted node must reconcile before OpenClawReconcileStale fires: the rule counts from the start of the process.
+		// A restarted node must reconcile before OpenClawReconcileStale fires: the rule counts from
+		// the start of the process.
 		c.Persist.ReconcileEvery = 10 * time.Second
 	}
 }
 
-// serve runs the page until ctx ends, and with --alerts also Prometheus and Alertmanager. It calls started once they run.
+// serve runs the page until ctx ends, and with --alerts also Prometheus and Alertmanager. It calls
+// started once they run.
 func (c *pageCmd) serve(ctx context.Context, testnet *local.Testnet, l net.Listener, started func()) error {
 	if !c.Alerts {
 		started()

@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A partition pages once and turns on the failover of its region, also of a node that has restarted. The repair ends both.
+// A partition pages once and turns on the failover of its region, also of a node that has
+// restarted. The repair ends both.
 func TestAPersonRehearsesAPartition(t *testing.T) {
 	b := chromium.Open(t)
 	r := rehearse(t)

@@ -21,7 +21,8 @@ func looksLikeConfig(path string) bool {
 	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path))
 }
 
-// loadConfig reads a config file without the secrets, key files and certificates that it names. Its errors are those of openclaw-edge check.
+// loadConfig reads a config file without the secrets, key files and certificates that it names. Its
+// errors are those of openclaw-edge check.
 func loadConfig(path string) (*userConfig, error) {
 	file, warnings, err := config.ReadWithoutSecrets(path)
 	if err != nil {
@@ -31,8 +32,9 @@ func loadConfig(path string) (*userConfig, error) {
 	return &userConfig{Limits: file.Limits, Tune: tune, Ignored: ignored(&file), Warnings: append(warnings, file.LevelWarnings()...)}, nil
 }
 
-// copyDecisionSettings copies the settings that affect decisions and responses. It is an allow-list, and nothing on it may hold an address,
-// a path or a secret: this is why the testnet cannot contact the user's systems.
+// copyDecisionSettings copies the settings that affect decisions and responses. It is an
+// allow-list, and nothing on it may hold an address, a path or a secret: this is why the testnet
+// cannot contact the user's systems.
 func copyDecisionSettings(c, file *config.Config) {
 	c.MaxExtrapolation, c.Lease = file.MaxExtrapolation, file.Lease
 	c.RoundRegion, c.RoundWAN = file.RoundRegion, file.RoundWAN

@@ -77,7 +77,8 @@ func TestABadConfigGetsTheErrorsOfCheck(t *testing.T) {
 	}
 }
 
-// countConnections returns the address of a listener, and the number of connections that it has accepted.
+// countConnections returns the address of a listener, and the number of connections that it has
+// accepted.
 func countConnections(t *testing.T) (string, *atomic.Int64) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// FuzzRatings checks that decoding never panics, and that whatever decodes is re-encoded to the same bytes.
+// FuzzRatings checks that decoding never panics, and that whatever decodes is re-encoded to the
+// same bytes.
 func FuzzRatings(f *testing.F) {
 	values.Seeds(f, "ratings")
 	f.Fuzz(func(t *testing.T, in []byte) {

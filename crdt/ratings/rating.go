@@ -1,4 +1,5 @@
-// Package ratings holds votes for and against a subject, and merges the votes that different nodes have recorded.
+// Package ratings holds votes for and against a subject, and merges the votes that different nodes
+// have recorded.
 package ratings
 
 import (
@@ -15,8 +16,9 @@ const (
 	voteMask     = 1<<voteBits - 1
 )
 
-// Vote is the vote of one rater. Of two votes by the same rater, the one with the higher stamp wins, and for equal stamps the one with the higher
-// value. Both rules amount to choosing the larger word.
+// Vote is the vote of one rater. Of two votes by the same rater, the one with the higher stamp
+// wins, and for equal stamps the one with the higher value. Both rules amount to choosing the
+// larger word.
 type Vote struct {
 	Rater uint64 // a hash that the caller chooses
 	word  uint64 // the stamp in the high bits, and the value plus 1 in the low voteBits
@@ -31,10 +33,12 @@ func (v Vote) Stamp() crdt.Stamp { return crdt.Stamp(v.word >> voteBits) }
 // Word returns stamp and value in one number, to be hashed.
 func (v Vote) Word() uint64 { return v.word }
 
-// Rating holds all or some of the votes on one subject. Partial ratings can be merged with Join. The zero value has no votes.
+// Rating holds all or some of the votes on one subject. Partial ratings can be merged with Join.
+// The zero value has no votes.
 //
-// A withdrawn vote is kept with the value 0. Otherwise a node that has not received the withdrawal would bring the old vote back. A changed vote
-// always gets a higher stamp than the vote that it replaces, so it wins even if another node's clock was ahead.
+// A withdrawn vote is kept with the value 0. Otherwise a node that has not received the withdrawal
+// would bring the old vote back. A changed vote always gets a higher stamp than the vote that it
+// replaces, so it wins even if another node's clock was ahead.
 //
 // Anonymous votes are only counted, in a PNCounter: P are votes for the subject, N against it.
 type Rating struct {
@@ -91,7 +95,8 @@ func (r *Rating) Has(rater uint64) bool {
 	return found
 }
 
-// Add counts anonymous votes in the caller's slot id. It returns false if the rating has too many slots or the slot would overflow.
+// Add counts anonymous votes in the caller's slot id. It returns false if the rating has too many
+// slots or the slot would overflow.
 func (r *Rating) Add(id crdt.SlotID, up, down int64) bool {
 	s, found := r.counter().Slot(id)
 	if !found && len(r.Slots()) >= maxSlots || s.P > maxAnonymous-up || s.N > maxAnonymous-down {
@@ -124,7 +129,8 @@ func (r *Rating) JoinSlots(o *Rating) (learnt bool) {
 	return learnt
 }
 
-// Split moves a vote into a new rating if its Rater, masked with mask, equals the parameter to. It returns the new rating.
+// Split moves a vote into a new rating if its Rater, masked with mask, equals the parameter to. It
+// returns the new rating.
 func (r *Rating) Split(mask, to uint64) Rating {
 	var out Rating
 	r.votes = slices.DeleteFunc(r.votes, func(v Vote) bool {

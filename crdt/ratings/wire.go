@@ -16,7 +16,8 @@ import (
 //	slot: writer#  serial  up  down
 //	vote: rater  ms−base  count·4 + value + 1        (ascending by rater)
 //
-// base is the time of the batch's first vote in milliseconds, or 0 if there are no votes. A rating with many votes is divided into several entries.
+// base is the time of the batch's first vote in milliseconds, or 0 if there are no votes. A rating
+// with many votes is divided into several entries.
 const format = 2
 
 const (
@@ -32,8 +33,8 @@ type Packer struct {
 	votes int
 }
 
-// Add appends a rating to the batch. If the batch would exceed max bytes, Add leaves it unchanged and returns false. The first rating of a batch is
-// always accepted.
+// Add appends a rating to the batch. If the batch would exceed max bytes, Add leaves it unchanged
+// and returns false. The first rating of a batch is always accepted.
 func (p *Packer) Add(subject string, r *Rating, max int) bool {
 	if len(r.votes) == 0 && len(r.Slots()) == 0 {
 		return true
@@ -92,7 +93,8 @@ type Entry struct {
 	Rating  Rating
 }
 
-// Each calls the callback for every entry of a batch, and stops at the first invalid entry. The Entry is reused, so the callback must not retain it.
+// Each calls the callback for every entry of a batch, and stops at the first invalid entry. The
+// Entry is reused, so the callback must not retain it.
 func Each(batch []byte, each func(*Entry)) error {
 	var r reader
 	r.Open(batch, format)

@@ -2,10 +2,11 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// After a config edit, a limit's name can refer to a different set of buckets. So a reservation records a counter: a number that identifies the set
-// that holds its estimate. Like zeroMark, the counter is stored as a slot that has taken one token and given it back, which older nodes keep and
-// forward. The value is encoded in the slot's writer ID, because a batch lists each writer only once, and because older nodes would mistake a large P
-// for a refund:
+// After a config edit, a limit's name can refer to a different set of buckets. So a reservation
+// records a counter: a number that identifies the set that holds its estimate. Like zeroMark, the
+// counter is stored as a slot that has taken one token and given it back, which older nodes keep
+// and forward. The value is encoded in the slot's writer ID, because a batch lists each writer only
+// once, and because older nodes would mistake a large P for a refund:
 //
 //	┌──────────┬───────────┐
 //	│ "cntr" 4 │ counter 4 │
@@ -14,7 +15,8 @@ const counterMark = 0x636e7472
 
 func isCounter(s crdt.Slot) bool { return s.Writer>>32 == counterMark && s.P == 1 && s.N == 1 }
 
-// Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in the reservations of older nodes.
+// Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in the
+// reservations of older nodes.
 func (r *Reservation) Counter() (counter uint32) {
 	for _, s := range r.Account() {
 		if isCounter(s) && !isOverflowMark(s) {
@@ -24,20 +26,23 @@ func (r *Reservation) Counter() (counter uint32) {
 	return counter
 }
 
-// SetCounter records a number that identifies the buckets from which a new reservation's estimate was taken. Call it after Apply.
+// SetCounter records a number that identifies the buckets from which a new reservation's estimate
+// was taken. Call it after Apply.
 func (r *Reservation) SetCounter(counter uint32) {
 	if counter != 0 {
 		r.account.Raise(crdt.SlotID{Writer: counterMark<<32 | crdt.Writer(counter)}, 1, 1)
 	}
 }
 
-// RefundedTwice returns the number of tokens that may be duplicate refunds: the sum of all writers' refunds, minus the largest writer's.
+// RefundedTwice returns the number of tokens that may be duplicate refunds: the sum of all writers'
+// refunds, minus the largest writer's.
 func (r *Reservation) RefundedTwice() int64 {
 	all, largest := r.refunds()
 	return all - largest
 }
 
-// WasRefunded reports whether some writer has given back the whole estimate, as at its expiry. It is for use within this module.
+// WasRefunded reports whether some writer has given back the whole estimate, as at its expiry. It
+// is for use within this module.
 func WasRefunded(r *Reservation) bool {
 	_, largest := r.refunds()
 	return largest >= r.Cost

@@ -2,11 +2,13 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// finalMark is the writer ID of the slot that marks a settlement as finalized. It is "finalamt" in ASCII. As with zeroMark, the slot has taken one
-// token and given it back, so older nodes keep and forward it.
+// finalMark is the writer ID of the slot that marks a settlement as finalized. It is "finalamt" in
+// ASCII. As with zeroMark, the slot has taken one token and given it back, so older nodes keep and
+// forward it.
 const finalMark crdt.Writer = 0x66696e616c616d74
 
-// Finalize fixes the amount of a settled reservation, so that it outranks any other settlement. Only the leader of strict limits calls it.
+// Finalize fixes the amount of a settled reservation, so that it outranks any other settlement.
+// Only the leader of strict limits calls it.
 func (r *Reservation) Finalize() {
 	if r.used == 0 || r.Request != Reserve || r.Apart {
 		return
@@ -18,7 +20,8 @@ func (r *Reservation) Finalize() {
 
 func (r *Reservation) isFinalized() bool { return r.AppliedBy(finalMark) }
 
-// joinedUsed returns the value of Reservation.used after a merge of two copies. A finalized settlement wins, and otherwise the larger one does.
+// joinedUsed returns the value of Reservation.used after a merge of two copies. A finalized
+// settlement wins, and otherwise the larger one does.
 func joinedUsed(a, b *Reservation) int64 {
 	switch {
 	case a.isFinalized() == b.isFinalized():

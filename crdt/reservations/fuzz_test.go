@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// FuzzReservations checks that decoding never panics, and that any batch that decodes is encoded again to the same bytes.
+// FuzzReservations checks that decoding never panics, and that any batch that decodes is encoded
+// again to the same bytes.
 func FuzzReservations(f *testing.F) {
 	values.Seeds(f, "reservations")
 	f.Fuzz(func(t *testing.T, in []byte) {

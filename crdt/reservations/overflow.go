@@ -2,12 +2,15 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// If a limit has too many keys, a new key takes from an overflow bucket. The key's reservation still names the customer's key, so it gets a mark, an
-// extra slot in its account, to record that the overflow bucket has paid. Two nodes can make a reservation with the same ID from different buckets, so
-// each adds a mark of its own.
+// If a limit has too many keys, a new key takes from an overflow bucket. The key's reservation
+// still names the customer's key, so it gets a mark, an extra slot in its account, to record that
+// the overflow bucket has paid. Two nodes can make a reservation with the same ID from different
+// buckets, so each adds a mark of its own.
 //
-// The mark is encoded like a counter (see counter.go), with a value that is higher than the counter of any quota window. A release that knows counters
-// but not this mark therefore looks for the estimate in a window that does not exist, and refunds nothing instead of refunding the key's own bucket:
+// The mark is encoded like a counter (see counter.go), with a value that is higher than the counter
+// of any quota window. A release that knows counters but not this mark therefore looks for the
+// estimate in a window that does not exist, and refunds nothing instead of refunding the key's own
+// bucket:
 //
 //	┌──────────┬──────────┬──────────────────────┐
 //	│ "cntr" 4 │ 0xffff 2 │ hash of the writer 2 │
@@ -16,7 +19,8 @@ const overflowMark = counterMark<<16 | 0xffff
 
 func isOverflowMark(s crdt.Slot) bool { return s.Writer>>16 == overflowMark && isCounter(s) }
 
-// MarkOverflow records that a writer has taken the estimate of a new record from the overflow bucket of its key. Call it after Apply.
+// MarkOverflow records that a writer has taken the estimate of a new record from the overflow
+// bucket of its key. Call it after Apply.
 func (r *Reservation) MarkOverflow(w crdt.Writer) {
 	mark := overflowMark<<16 | crdt.Writer(uint16(crdt.Mix(uint64(w), 1)))
 	if !r.AppliedBy(mark) {

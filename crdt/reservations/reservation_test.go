@@ -36,7 +36,8 @@ func clone(r *Reservation) *Reservation {
 	return &c
 }
 
-// same reports whether two copies are equal. It ignores the order of slots, which differs between nodes.
+// same reports whether two copies are equal. It ignores the order of slots, which differs between
+// nodes.
 func same(a, b *Reservation) bool {
 	slots := func(r *Reservation) map[crdt.Slot]bool {
 		return maps.Collect(func(yield func(crdt.Slot, bool) bool) {
@@ -49,7 +50,8 @@ func same(a, b *Reservation) bool {
 	return sameFields && a.Net() == b.Net() && maps.Equal(slots(a), slots(b))
 }
 
-// Target returns what the bucket has to pay at each stage, from the start of a reservation until long after its deadline.
+// Target returns what the bucket has to pay at each stage, from the start of a reservation until
+// long after its deadline.
 func TestTheTargetOfAReservation(t *testing.T) {
 	open := reservation(1, 100, 7)
 	settled, apart := reservation(1, 100, 7), reservation(1, 100, 7)
@@ -77,8 +79,9 @@ func TestTheTargetOfAReservation(t *testing.T) {
 	}
 }
 
-// mesh holds several nodes' copies of one reservation and of its bucket, which are replicated together. Each node charges or credits what its own
-// copy says is missing, regardless of what the others do.
+// mesh holds several nodes' copies of one reservation and of its bucket, which are replicated
+// together. Each node charges or credits what its own copy says is missing, regardless of what the
+// others do.
 type mesh struct {
 	nodes  []*Reservation
 	bucket []*crdt.PNCounter
@@ -96,8 +99,9 @@ func (m *mesh) review(i int, now int64) {
 	}
 }
 
-// A node reviews a reservation by charging or crediting what its own copy says is missing. Any nodes may do so, in any order, any number of times, and
-// with stale copies. Once all copies are merged and one node has reviewed it again, the bucket has paid exactly what was used.
+// A node reviews a reservation by charging or crediting what its own copy says is missing. Any
+// nodes may do so, in any order, any number of times, and with stale copies. Once all copies are
+// merged and one node has reviewed it again, the bucket has paid exactly what was used.
 func TestWhoeverBearsItTheBucketEndsAtTheTarget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &mesh{}
@@ -187,7 +191,8 @@ func TestReservationsJoinByTheLaws(t *testing.T) {
 	})
 }
 
-// An update reports a change only if it has changed the reservation, so that only real changes are replicated.
+// An update reports a change only if it has changed the reservation, so that only real changes are
+// replicated.
 func TestAChangeOfAReservationIsTold(t *testing.T) {
 	a, b := reservation(1, 100, 7), reservation(1, 100, 7)
 	if _, settled := a.Used(); settled || a.Join(b) {
@@ -315,8 +320,8 @@ func TestAnIDSaysWhenItWasMade(t *testing.T) {
 	}
 }
 
-// A key can be empty, because an Authorization value of just "Bearer " is normalized to "". If such a reservation could not be decoded, the others in
-// its batch would be lost with it.
+// A key can be empty, because an Authorization value of just "Bearer " is normalized to "". If such
+// a reservation could not be decoded, the others in its batch would be lost with it.
 func TestAReservationWithAnEmptyKeyIsReadBack(t *testing.T) {
 	in := []*Reservation{reservation(1, 800, 7), reservation(2, 800, 7)}
 	in[0].Key = ""

@@ -10,10 +10,12 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// Split says how a request is divided among the quotas of a spending chain. The record of the first quota, the head, has the total usage and all
-// shares. Each later quota has a link: a record with its own account, and a copy of its own share. A Split is immutable.
+// Split says how a request is divided among the quotas of a spending chain. The record of the first
+// quota, the head, has the total usage and all shares. Each later quota has a link: a record with
+// its own account, and a copy of its own share. A Split is immutable.
 //
-// Shares cannot merge by their maximum: (10, 20) and (0, 30) would make 40. So the highest version wins as a whole.
+// Shares cannot merge by their maximum: (10, 20) and (0, 30) would make 40. So the highest version
+// wins as a whole.
 type Split struct {
 	Link    bool
 	Version uint64  // 0 if only the estimate has been divided, and not yet the usage
@@ -26,7 +28,8 @@ type Share struct {
 	Reserved, Used int64
 }
 
-// maxShares is the maximum number of shares. It exceeds the length of a chain, because the chain can be edited while a reservation is open.
+// maxShares is the maximum number of shares. It exceeds the length of a chain, because the chain
+// can be edited while a reservation is open.
 const maxShares = 4 * crdt.MaxChain
 
 // Of returns a quota's share. s may be nil.
@@ -55,7 +58,8 @@ func (s *Split) Total() (sum Share) {
 	return sum
 }
 
-// AwaitsSplit reports whether r is the record of a chain's first quota, and is settled with a usage that has not been divided among the quotas yet.
+// AwaitsSplit reports whether r is the record of a chain's first quota, and is settled with a usage
+// that has not been divided among the quotas yet.
 func (r *Reservation) AwaitsSplit() bool {
 	s := r.Split
 	isHead := s != nil && !s.Link
@@ -106,7 +110,8 @@ func (s *Split) Append(b []byte) []byte {
 	return b
 }
 
-// DecodeSplit decodes the output of Append. It returns nil for any input that Append would not write for a valid split.
+// DecodeSplit decodes the output of Append. It returns nil for any input that Append would not
+// write for a valid split.
 func DecodeSplit(encoded string) *Split {
 	rest := []byte(encoded)
 	next := func(most uint64) uint64 {

@@ -23,8 +23,8 @@ import (
 //
 // An estimate of 0 is written as described in zero_estimate.go.
 //
-// A batch with a Tagged record has format 9, which older nodes never get. Such an entry ends with one more element: an array of
-// tag, value, tag, value…, in ascending order. Unknown tags are skipped.
+// A batch with a Tagged record has format 9, which older nodes never get. Such an entry ends with
+// one more element: an array of tag, value, tag, value…, in ascending order. Unknown tags are skipped.
 const (
 	format              = 5
 	taggedFormat        = 9
@@ -43,8 +43,9 @@ type Packer struct {
 	tagged bool
 }
 
-// Add appends a reservation to the batch. If the batch would exceed max bytes, it adds nothing and returns false, except that the first reservation
-// is always added. A record with neither an estimate nor a settlement is skipped.
+// Add appends a reservation to the batch. If the batch would exceed max bytes, it adds nothing and
+// returns false, except that the first reservation is always added. A record with neither an
+// estimate nor a settlement is skipped.
 func (p *Packer) Add(r *Reservation, max int) bool {
 	if !r.Known() && r.used == 0 {
 		return true
@@ -120,7 +121,8 @@ func (p *Packer) Take(dst []byte) []byte {
 // HasKeys reports whether a batch has Tagged records, such as those of idempotency keys.
 func HasKeys(batch []byte) bool { return len(batch) > 0 && batch[0] == taggedFormat }
 
-// Each decodes a batch, and calls the callback for every reservation in it. It stops at the first invalid one, and returns an error.
+// Each decodes a batch, and calls the callback for every reservation in it. It stops at the first
+// invalid one, and returns an error.
 func Each(batch []byte, each func(*Reservation)) error {
 	r := reader{tagged: HasKeys(batch)}
 	number := uint64(format)

@@ -8,7 +8,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// The test covers the values around each power of two, because that is where msgpack switches encodings.
+// The test covers the values around each power of two, because that is where msgpack switches
+// encodings.
 func TestAppendMatchesEncoder(t *testing.T) {
 	var want bytes.Buffer
 	enc := msgpack.NewEncoder(&want)

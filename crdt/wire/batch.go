@@ -58,7 +58,8 @@ func (d *Dictionary[V]) Number(v V) uint64 {
 	return uint64(n)
 }
 
-// Load decodes a dictionary from r, calling the function read for each value. The parameter most limits the number of values.
+// Load decodes a dictionary from r, calling the function read for each value. The parameter most
+// limits the number of values.
 func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 	for n := r.Array(most); n > 0 && r.err == nil; n-- {
 		if next := uint64(len(d.Values)); d.Number(read()) != next {
@@ -76,7 +77,8 @@ func (d *Dictionary[V]) Value(r *Reader) (v V) {
 	return v
 }
 
-// Refer reads a reference to a value, and returns the value's index in Values. After an error it returns 0, which may be out of range.
+// Refer reads a reference to a value, and returns the value's index in Values. After an error it
+// returns 0, which may be out of range.
 func (d *Dictionary[V]) Refer(r *Reader) int {
 	i := int(r.Uint(1 << 20))
 	if r.err == nil && (i >= len(d.Values) || i > d.used) {
@@ -89,7 +91,8 @@ func (d *Dictionary[V]) Refer(r *Reader) int {
 	return i
 }
 
-// Packer builds a batch: a head, and entries that refer to names and writers in the head. The zero value is ready.
+// Packer builds a batch: a head, and entries that refer to names and writers in the head. The zero
+// value is ready.
 type Packer[N comparable, W ~uint64] struct {
 	Names   Dictionary[N]
 	Writers Dictionary[W]
@@ -100,8 +103,9 @@ type Packer[N comparable, W ~uint64] struct {
 	enc     *msgpack.Encoder // writes to body
 }
 
-// Add appends the entry that the function entry encodes. If the batch then exceeds max bytes, MaxNames or MaxWriters, Add removes the entry again and
-// returns false. The first entry of a batch is always accepted.
+// Add appends the entry that the function entry encodes. If the batch then exceeds max bytes,
+// MaxNames or MaxWriters, Add removes the entry again and returns false. The first entry of a batch
+// is always accepted.
 func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
 	if p.enc == nil {
 		p.enc = msgpack.NewEncoder(&p.body)
@@ -123,8 +127,8 @@ func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
 	return true
 }
 
-// Take appends the batch to dst and starts a new batch. The function head encodes the part before the entries. Take appends nothing if there are no
-// entries.
+// Take appends the batch to dst and starts a new batch. The function head encodes the part before
+// the entries. Take appends nothing if there are no entries.
 func (p *Packer[N, W]) Take(dst []byte, head func(e *msgpack.Encoder)) []byte {
 	if p.entries > 0 {
 		var b bytes.Buffer
@@ -155,13 +159,15 @@ type Unpacker[N comparable, W ~uint64] struct {
 	entries int
 }
 
-// Open starts to read a batch, and records an error unless it has the given format. The batch must not be modified while it is read.
+// Open starts to read a batch, and records an error unless it has the given format. The batch must
+// not be modified while it is read.
 func (u *Unpacker[N, W]) Open(batch []byte, format uint64) {
 	*u = Unpacker[N, W]{Reader: NewReader(batch), Names: Dictionary[N]{Values: u.Names.Values[:0]}, Writers: Dictionary[W]{Values: u.Writers.Values[:0]}}
 	u.Format(format)
 }
 
-// BatchErr returns the first decoding error, wrapped in ErrBatch, or nil. The parameter values names the batch's content in the error message.
+// BatchErr returns the first decoding error, wrapped in ErrBatch, or nil. The parameter values
+// names the batch's content in the error message.
 func (u *Unpacker[N, W]) BatchErr(values string) error {
 	if u.err == nil {
 		return nil
@@ -180,7 +186,8 @@ func (u *Unpacker[N, W]) Writer() W { return u.Writers.Value(&u.Reader) }
 // Name reads a reference to a name.
 func (u *Unpacker[N, W]) Name() N { return u.Names.Value(&u.Reader) }
 
-// More reports whether there is another entry. At the end, it checks that there was one, and that all names were used.
+// More reports whether there is another entry. At the end, it checks that there was one, and that
+// all names were used.
 func (u *Unpacker[N, W]) More() bool {
 	switch {
 	case u.err != nil:

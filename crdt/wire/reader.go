@@ -1,5 +1,6 @@
-// Package wire implements the encoding that the binary formats of this module share. A message is a sequence of msgpack values, each in its shortest
-// form, with dictionaries in the order of first use. Any content therefore has exactly one encoding, and decoders reject all others.
+// Package wire implements the encoding that the binary formats of this module share. A message is a
+// sequence of msgpack values, each in its shortest form, with dictionaries in the order of first
+// use. Any content therefore has exactly one encoding, and decoders reject all others.
 package wire
 
 import (
@@ -11,9 +12,10 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// Reader reads msgpack values, and refuses those that are out of bounds or not in their shortest form. After an error, all methods return
-// zero values. Bytes that it returns are part of the source. It allocates nothing, and is three times as fast as msgpack's own decoder with a
-// check of the form after each value.
+// Reader reads msgpack values, and refuses those that are out of bounds or not in their shortest
+// form. After an error, all methods return zero values. Bytes that it returns are part of the
+// source. It allocates nothing, and is three times as fast as msgpack's own decoder with a check of
+// the form after each value.
 type Reader struct {
 	src []byte
 	at  int // offset of the next byte in src; reslicing src instead would cost a GC write barrier for each byte
@@ -69,7 +71,8 @@ func (r *Reader) code() byte {
 	return 0
 }
 
-// number reads a big-endian integer of 1, 2, 4 or 8 bytes. It fails if the value is below the parameter least, because it then has a shorter encoding.
+// number reads a big-endian integer of 1, 2, 4 or 8 bytes. It fails if the value is below the
+// parameter least, because it then has a shorter encoding.
 func (r *Reader) number(size int, least uint64) (v uint64) {
 	b := r.next(size)
 	if b == nil {
@@ -160,7 +163,8 @@ func (r *Reader) Int(most int64) int64 {
 	return v
 }
 
-// Array reads the length of an array, and fails if it exceeds the parameter most. The caller reads the elements next.
+// Array reads the length of an array, and fails if it exceeds the parameter most. The caller reads
+// the elements next.
 func (r *Reader) Array(most int) int {
 	var n uint64
 	switch code := r.code(); {

@@ -68,7 +68,8 @@ func TestIntegersHaveOneForm(t *testing.T) {
 	}
 }
 
-// The lengths of strings, byte strings and arrays must also be in their shortest form, and within their bounds.
+// The lengths of strings, byte strings and arrays must also be in their shortest form, and within
+// their bounds.
 func TestLengthsHaveOneForm(t *testing.T) {
 	text := func(r *Reader, most int) int { return len(r.String(0, most)) }
 	bin := func(r *Reader, most int) int { return len(r.Bytes(most)) }

@@ -11,7 +11,8 @@ const (
 	maxMissing  = 64   // gaps that one acknowledgement can list
 )
 
-// acks are selective acknowledgements of one peer's frames: all from floor to newest arrived, except the missing ones.
+// acks are selective acknowledgements of one peer's frames: all from floor to newest arrived,
+// except the missing ones.
 //
 //	delay ns, newest, newest−floor, n × newest−missing      (n first, then the oldest first)
 type acks struct {

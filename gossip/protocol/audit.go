@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// auditState is the state of anti-entropy, rule 5 of the package comment. An audit finds and repairs differences that no other rule has prevented. A
-// node sends a peer the checksums of all ranges of its items, from which the State excludes items that changed recently. The two then compare the
-// ranges that differ item by item (digests.go). With a peer from before digestsSince, they exchange all their items in up to 64 such ranges.
+// auditState is the state of anti-entropy, rule 5 of the package comment. An audit finds and
+// repairs differences that no other rule has prevented. A node sends a peer the checksums of all
+// ranges of its items, from which the State excludes items that changed recently. The two then
+// compare the ranges that differ item by item (digests.go). With a peer from before digestsSince,
+// they exchange all their items in up to 64 such ranges.
 type auditState struct {
 	next    time.Time
 	id      uint64         // ID of the audit whose answer this node awaits, or 0
@@ -23,7 +25,8 @@ func (n *Node) scheduleAudit() {
 	n.audit.started = make(map[string]int)
 }
 
-// auditSoon moves the next audit to within four leases. It is called when this node's items may differ from those of its peers.
+// auditSoon moves the next audit to within four leases. It is called when this node's items may
+// differ from those of its peers.
 func (n *Node) auditSoon() {
 	if at := n.now.Add(3*n.cfg.Lease + n.jitter(n.cfg.Lease)); at.Before(n.audit.next) {
 		n.audit.next = at
@@ -60,7 +63,8 @@ func (n *Node) tickAudit() {
 	n.sendStream(p, kindAuditSums, m.encodeSums(), nil, 0)
 }
 
-// answerEarlyAudits answers the peers whose checksums came after a silence, once they have had time to catch up.
+// answerEarlyAudits answers the peers whose checksums came after a silence, once they have had time
+// to catch up.
 func (n *Node) answerEarlyAudits() {
 	for _, p := range n.peers {
 		if m := p.earlyAudit; m != nil && p.hears != nil {
@@ -116,7 +120,8 @@ func (n *Node) answerDiff(p *peer, m *auditMessage) {
 	n.repair(p, m.items)
 }
 
-// packRanges packs the items in the ranges of m, as many as fit into one stream. Any others are left to the next audit.
+// packRanges packs the items in the ranges of m, as many as fit into one stream. Any others are
+// left to the next audit.
 func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 	var ids []uint32
 	for _, i := range m.ranges {
@@ -130,7 +135,8 @@ func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 	return items
 }
 
-// repair merges the items received in an audit. Other nodes may lack them too, so the items that changed are sent to all peers.
+// repair merges the items received in an audit. Other nodes may lack them too, so the items that
+// changed are sent to all peers.
 func (n *Node) repair(p *peer, items []byte) {
 	changed, _ := n.unpack(items)
 	if len(changed) == 0 {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// busyPair returns two distant nodes that start no audit by themselves, and a function that changes 200 of their 5,000 items a second.
+// busyPair returns two distant nodes that start no audit by themselves, and a function that changes
+// 200 of their 5,000 items a second.
 func busyPair(t *testing.T, version int) (c *cluster, a, b *testNode, load func(time.Duration)) {
 	c = newCluster(t, 3)
 	c.link.delay = 75 * time.Millisecond

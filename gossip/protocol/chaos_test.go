@@ -10,14 +10,16 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Links fail in one or both directions, and lose, delay and duplicate packets, while all nodes change items. Afterwards all nodes have the same items
-// with nothing left to acknowledge, and no audit had to repair anything.
+// Links fail in one or both directions, and lose, delay and duplicate packets, while all nodes
+// change items. Afterwards all nodes have the same items with nothing left to acknowledge, and no
+// audit had to repair anything.
 func TestNoFaultOfTheNetworkLosesAChange(t *testing.T) {
 	seeds.Run(t, 15, func(t *testing.T, seed uint64) { chaos(t, seed, false) })
 }
 
-// Nodes also crash and start again without their items. If a node crashes after it has sent a change to one peer only, it may take an audit until all
-// have it. Changes of nodes that did not crash are never lost.
+// Nodes also crash and start again without their items. If a node crashes after it has sent a
+// change to one peer only, it may take an audit until all have it. Changes of nodes that did not
+// crash are never lost.
 func TestNoCrashLosesAChangeOfAnotherNode(t *testing.T) {
 	seeds.Run(t, 15, func(t *testing.T, seed uint64) { chaos(t, seed, true) })
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// cluster runs nodes on a simulated network in steps of one millisecond, and records what they send each other.
+// cluster runs nodes on a simulated network in steps of one millisecond, and records what they send
+// each other.
 type cluster struct {
 	t     testing.TB
 	now   time.Time
@@ -276,7 +277,8 @@ func (c *cluster) write(format string, args ...any) {
 	c.lines = append(c.lines, fmt.Sprintf("%6d ms  ", c.now.Sub(c.mark).Milliseconds())+fmt.Sprintf(format, args...))
 }
 
-// until runs the cluster until happened returns true, and returns the elapsed time. After limit, it fails the test and shows the last messages.
+// until runs the cluster until happened returns true, and returns the elapsed time. After limit, it
+// fails the test and shows the last messages.
 func (c *cluster) until(limit time.Duration, what string, happened func() bool) time.Duration {
 	c.t.Helper()
 	begin := c.now

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// On busy nodes, the checksums of many ranges differ although nothing is lost: each node leaves out the items that it has seen change recently, and
-// no two nodes see a change at the same moment. So an audit goes on to compare these ranges item by item, and skips an item that is recent on
-// either node:
+// On busy nodes, the checksums of many ranges differ although nothing is lost: each node leaves out
+// the items that it has seen change recently, and no two nodes see a change at the same moment. So
+// an audit goes on to compare these ranges item by item, and skips an item that is recent on either
+// node:
 //
 //	a → b   audit sums      checksums of all ranges
 //	b → a   audit digests   the ranges that differ, and a digest of each item in them
@@ -16,12 +17,13 @@ import (
 
 // itemState is a State whose items can be compared one by one.
 type itemState interface {
-	// AuditItems calls each for all items. The remainder of name, divided by the number of ranges, is the item's range. state is 0 for an item
-	// that Audit leaves out.
+	// AuditItems calls each for all items. The remainder of name, divided by the number of ranges,
+	// is the item's range. state is 0 for an item that Audit leaves out.
 	AuditItems(point []byte, version int, each func(id uint32, name, state uint64)) error
 }
 
-// digest has 32 bits of the hash of an item's name, followed by 32 bits of the hash of its state. Those are 0 if the item is not to be compared.
+// digest has 32 bits of the hash of an item's name, followed by 32 bits of the hash of its state.
+// Those are 0 if the item is not to be compared.
 type digest uint64
 
 func newDigest(name, state uint64) digest {
@@ -54,7 +56,8 @@ func (n *Node) eachDigest(p *peer, point []byte, visit func(id uint32, d digest)
 	return err == nil
 }
 
-// sendDigests sends p the digests of the ranges of m. If they exceed maxDigests, it chooses some of the ranges at random.
+// sendDigests sends p the digests of the ranges of m. If they exceed maxDigests, it chooses some of
+// the ranges at random.
 func (n *Node) sendDigests(p *peer, m *auditMessage) {
 	n.random.Shuffle(len(m.ranges), func(i, j int) { m.ranges[i], m.ranges[j] = m.ranges[j], m.ranges[i] })
 	covered := m.covered()
@@ -105,7 +108,8 @@ func (n *Node) compareDigests(p *peer, m *auditMessage) {
 	n.sendStream(p, kindAuditWanted, answer.encodeDigests(), nil, 0)
 }
 
-// match marks the digests in theirs that agree with ours, and reports whether our item needs no repair. A recent item agrees with any state.
+// match marks the digests in theirs that agree with ours, and reports whether our item needs no
+// repair. A recent item agrees with any state.
 func match(theirs []digest, matched []bool, ours digest) bool {
 	agrees := ours.isRecent()
 	i, _ := slices.BinarySearch(theirs, ours.name())
@@ -137,7 +141,8 @@ func (n *Node) answerWanted(p *peer, m *auditMessage) {
 	n.repair(p, m.items)
 }
 
-// packRepairs packs as many items as fit into one stream, from a random one on. So items that p keeps rejecting do not hold up the others.
+// packRepairs packs as many items as fit into one stream, from a random one on. So items that p
+// keeps rejecting do not hold up the others.
 func (n *Node) packRepairs(p *peer, ids []uint32) []byte {
 	if len(ids) == 0 {
 		return nil

@@ -8,17 +8,21 @@ import (
 	"time"
 )
 
-// An evicted member was removed automatically, not by an operator. If it returns, it joins again with its data and without its vote.
+// An evicted member was removed automatically, not by an operator. If it returns, it joins again
+// with its data and without its vote.
 //
-// Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid region name. Older releases reject a roster
-// with a new state or field, and the entry can outlast a rollback. They pass an entry of this form on unchanged, and treat the member as forgotten.
+// Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid
+// region name. Older releases reject a roster with a new state or field, and the entry can outlast
+// a rollback. They pass an entry of this form on unchanged, and treat the member as forgotten.
 const evictedPrefix = "evicted "
 
-// evictionLead is how far the counter of an eviction entry is above all other counters. The evicted member may restart behind a partition, which
-// raises its own counter. If its new entry won over the eviction, the member would return with its old vote.
+// evictionLead is how far the counter of an eviction entry is above all other counters. The evicted
+// member may restart behind a partition, which raises its own counter. If its new entry won over
+// the eviction, the member would return with its old vote.
 const evictionLead = 1 << 10
 
-// evicted reports whether e is an eviction, and since when the member has been absent, if the entry says so.
+// evicted reports whether e is an eviction, and since when the member has been absent, if the entry
+// says so.
 func (e Entry) evicted() (since time.Time, ok bool) {
 	text, marked := strings.CutPrefix(e.Region, evictedPrefix)
 	if e.State != Forgotten || !marked {
@@ -35,8 +39,8 @@ func (e Entry) isEvicted() bool {
 	return ok
 }
 
-// Evict removes another member, which keeps its data and may join again. When it does, absentSince is passed to its Config.Rejoin. absentSince may be
-// zero.
+// Evict removes another member, which keeps its data and may join again. When it does, absentSince
+// is passed to its Config.Rejoin. absentSince may be zero.
 func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
 	n.now = now
 	p := n.byName[node]
@@ -50,8 +54,8 @@ func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
 	return nil
 }
 
-// evictsUs reports whether the roster es has a new eviction of this node. It returns false if es still lists a member that, according to this node's
-// roster, an operator has forgotten.
+// evictsUs reports whether the roster es has a new eviction of this node. It returns false if es
+// still lists a member that, according to this node's roster, an operator has forgotten.
 func (n *Node) evictsUs(es []Entry) (evicted bool) {
 	for _, e := range es {
 		ours := n.roster[e.Node]
@@ -81,8 +85,9 @@ func (n *Node) acceptEviction(e Entry) bool {
 	return true
 }
 
-// syncFromAll fetches the state of each peer that may vote, one at a time. It is called after an eviction, for which the peers have dropped the
-// changes that they had queued for this node. Asking one peer is not enough, because that peer may have been cut off too, and lack the same changes.
+// syncFromAll fetches the state of each peer that may vote, one at a time. It is called after an
+// eviction, for which the peers have dropped the changes that they had queued for this node. Asking
+// one peer is not enough, because that peer may have been cut off too, and lack the same changes.
 func (n *Node) syncFromAll() {
 	for _, p := range n.peers {
 		p.syncDue = p.mayVote()

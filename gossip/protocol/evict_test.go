@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// An eviction entry must stay valid for older releases, which reject states above Forgotten and regions longer than MaxName.
+// An eviction entry must stay valid for older releases, which reject states above Forgotten and
+// regions longer than MaxName.
 func FuzzEviction(f *testing.F) {
 	f.Add("evicted 1767225600", int64(1767225600))
 	f.Add("evicted -1", time.Time{}.Unix())
@@ -45,8 +46,9 @@ func TestSidesThatEvictedEachOtherMerge(t *testing.T) {
 	}
 }
 
-// Node b learns of its own eviction from a roster that lists c, which b has evicted and has not seen join again. b must accept the eviction, and not
-// mistake this for a partition whose two sides have removed each other.
+// Node b learns of its own eviction from a roster that lists c, which b has evicted and has not
+// seen join again. b must accept the eviction, and not mistake this for a partition whose two sides
+// have removed each other.
 func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(3)
@@ -63,7 +65,8 @@ func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	}
 }
 
-// An operator has made b the only member, and b has restarted since. The forgotten node a must not be able to evict b and make it discard its data.
+// An operator has made b the only member, and b has restarted since. The forgotten node a must not
+// be able to evict b and make it discard its data.
 func TestAForgottenNodeEvictsNobody(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(2)

@@ -124,7 +124,8 @@ func appendChecksum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeFrame decodes a frame. It accepts only what the encoders write, and skips sections of later versions.
+// decodeFrame decodes a frame. It accepts only what the encoders write, and skips sections of later
+// versions.
 func decodeFrame(b []byte) (*frame, error) {
 	end := len(b) - crcSize
 	if end < 0 || len(b) > MaxFrame || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {

@@ -114,8 +114,8 @@ func TestLongVarintsAreRefused(t *testing.T) {
 	}
 }
 
-// No input crashes the decoder, and it accepts only what an encoder writes. The test appends a valid checksum to the fuzzer's input, which would
-// otherwise always fail the checksum test.
+// No input crashes the decoder, and it accepts only what an encoder writes. The test appends a
+// valid checksum to the fuzzer's input, which would otherwise always fail the checksum test.
 func FuzzDecodeFrame(f *testing.F) {
 	whole := encode(sample())
 	f.Add(whole[:len(whole)-crcSize])

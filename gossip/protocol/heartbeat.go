@@ -2,18 +2,22 @@ package protocol
 
 import "time"
 
-// A frame without items is a heartbeat. The number of heartbeats grows with the square of the cluster size, so peers in the same region do not always
-// get one in every round. Changes, acknowledgements and retransmissions are never delayed.
+// A frame without items is a heartbeat. The number of heartbeats grows with the square of the
+// cluster size, so peers in the same region do not always get one in every round. Changes,
+// acknowledgements and retransmissions are never delayed.
 //
-//   - An idle node skips every other round. Its peers still count it as heard (see hearsNow), even those of releases that never skip a round.
-//   - In a large cluster, a peer gets one in every fourth round, and hearsNow waits four times as long, as it does between regions.
+//   - An idle node skips every other round. Its peers still count it as heard (see hearsNow), even
+//     those of releases that never skip a round.
+//   - In a large cluster, a peer gets one in every fourth round, and hearsNow waits four times as
+//     long, as it does between regions.
 
 const (
 	largeCluster = 16 // number of peers from which a cluster counts as large
 	sparseRounds = 4
 
-	// heartbeatMargin is the number of rounds that Config.MaxSilence and Config.Lease must last before any round is skipped. With skipped rounds, the
-	// latest proof that a peer hears this node can be up to nine rounds old.
+	// heartbeatMargin is the number of rounds that Config.MaxSilence and Config.Lease must last
+	// before any round is skipped. With skipped rounds, the latest proof that a peer hears this
+	// node can be up to nine rounds old.
 	heartbeatMargin = 3 * sparseRounds
 )
 

@@ -34,7 +34,8 @@ func (s *sentFrame) take(q *queue, count int) {
 	s.ids, s.queue = append(s.ids, ids...), q
 }
 
-// requeue puts the items of a lost frame back into their queue. They will be resent in their latest state.
+// requeue puts the items of a lost frame back into their queue. They will be resent in their latest
+// state.
 func (s *sentFrame) requeue() {
 	if len(s.ids) > 0 {
 		s.queue.add(s.ids, s.since)
@@ -89,8 +90,8 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 	}
 }
 
-// prove records that p received the packet s, which proves that p hears this node. If s is the newest acknowledged frame, prove also updates the
-// round-trip time and the clock skew.
+// prove records that p received the packet s, which proves that p hears this node. If s is the
+// newest acknowledged frame, prove also updates the round-trip time and the clock skew.
 func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	if s.at.Before(p.provenAt) {
 		return
@@ -111,12 +112,12 @@ func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	p.skew += (skew - p.skew) / 8
 }
 
-// maxQueued is how many items the queues of one peer may hold, at 4 bytes each. On overflow, the queues are dropped and all items are sent to the
-// peer. Tests lower it.
+// maxQueued is how many items the queues of one peer may hold, at 4 bytes each. On overflow, the
+// queues are dropped and all items are sent to the peer. Tests lower it.
 var maxQueued = 1 << 18
 
-// queue is a list of items to send, the oldest change first. An item is packed when it is sent, in its newest
-// state, so it is enough to list it once.
+// queue is a list of items to send, the oldest change first. An item is packed when it is sent, in
+// its newest state, so it is enough to list it once.
 type queue struct {
 	ids    []uint32
 	since  time.Time // when the oldest of these changes happened
@@ -143,7 +144,8 @@ func (q *queue) compact() {
 	if len(q.ids) <= q.unique {
 		return
 	}
-	// seen is an open-addressing hash table, at most half full, of 1-based positions in kept. A map is much slower.
+	// seen is an open-addressing hash table, at most half full, of 1-based positions in kept. A map
+	// is much slower.
 	width := bits.Len(uint(len(q.ids))) + 1
 	seen, kept := make([]uint32, 1<<width), q.ids[:0]
 	for _, id := range q.ids {
@@ -159,7 +161,8 @@ func (q *queue) compact() {
 	q.ids, q.unique = kept, len(kept)
 }
 
-// take removes the first n IDs from the queue, and returns them with the time of the oldest queued change.
+// take removes the first n IDs from the queue, and returns them with the time of the oldest queued
+// change.
 func (q *queue) take(n int) (ids []uint32, since time.Time) {
 	ids, since = q.ids[:n:n], q.since
 	q.ids, q.unique = q.ids[n:], max(0, q.unique-n)

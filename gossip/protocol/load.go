@@ -8,7 +8,8 @@ import (
 // Data says where a node's data has come from, apart from its peers.
 type Data uint8
 
-// The values of Data. A node goes from ReadingData to one of the others. It may go on from UnreadData when a store responds after all.
+// The values of Data. A node goes from ReadingData to one of the others. It may go on from
+// UnreadData when a store responds after all.
 const (
 	OwnData     Data = iota // it has read a complete copy from its own disk, or its first load has ended
 	ReadingData             // it is reading its disk, or it has no copy there and is reading shared stores
@@ -41,8 +42,9 @@ type Load struct {
 	IsCatchingUp bool // the node has a copy, and the changes that it has missed keep arriving from an established member
 }
 
-// holding is what a node has to offer to a peer's first load, in ascending order. A sync is worth what its sender held when it was requested, so
-// no sender has to delay the end of a sync, and nodes that have data never wait for those that are loading.
+// holding is what a node has to offer to a peer's first load, in ascending order. A sync is worth
+// what its sender held when it was requested, so no sender has to delay the end of a sync, and
+// nodes that have data never wait for those that are loading.
 type holding uint8
 
 const (
@@ -89,7 +91,8 @@ func (n *Node) readsInVain(p *peer) bool {
 	return p.report.holds == holdsArriving && p.report.progress == 0 && n.now.Sub(p.holdsSince) > syncTimeout
 }
 
-// offer returns what a sync from p would add to the first load. A node that is still reading may turn out to need none.
+// offer returns what a sync from p would add to the first load. A node that is still reading may
+// turn out to need none.
 func (n *Node) offer(p *peer) holding {
 	if n.load.data == ReadingData || p.report.holds == holdsArriving || !n.lacks(p) {
 		return holdsNothing
@@ -171,8 +174,8 @@ func (n *Node) sourceWithoutPeer() Source {
 	return NotNeeded
 }
 
-// holding returns what this node holds while it waits for source, which may be nil. Waiting for a peer that has no copy does not count as
-// holdsArriving, or empty nodes would wait for each other.
+// holding returns what this node holds while it waits for source, which may be nil. Waiting for a
+// peer that has no copy does not count as holdsArriving, or empty nodes would wait for each other.
 func (n *Node) holding(source *peer) holding {
 	l := &n.load
 	isNew := l.data == NoData && l.Source == NotNeeded // no store or member has any data

@@ -47,8 +47,9 @@ func (n *Node) merge(es []Entry) {
 	n.out.Roster, n.out.Rival = n.entries, me.Writer != n.cfg.Writer
 }
 
-// updatePeers rebuilds n.peers from the roster, the replicated list of members. A member that still has the same writer ID has not restarted, so it
-// keeps its peer value, with the changes that are queued for it. A new or restarted member gets a new one.
+// updatePeers rebuilds n.peers from the roster, the replicated list of members. A member that still
+// has the same writer ID has not restarted, so it keeps its peer value, with the changes that are
+// queued for it. A new or restarted member gets a new one.
 func (n *Node) updatePeers() {
 	n.entries = n.roster.sorted()
 	n.rosterHash, n.memberHash = hashEntries(n.entries)
@@ -77,8 +78,9 @@ func (n *Node) updatePeers() {
 	}
 }
 
-// queueForNewPeer queues for the new peer p the changes that its initial sync from another node may miss: those of the last lease, and those that this
-// node has not yet delivered to the other peers. If p has restarted, the parameter others includes the peer from before the restart.
+// queueForNewPeer queues for the new peer p the changes that its initial sync from another node may
+// miss: those of the last lease, and those that this node has not yet delivered to the other peers.
+// If p has restarted, the parameter others includes the peer from before the restart.
 func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	for _, c := range n.changes[:n.relayed] {
 		n.queueChange(p, c)
@@ -97,7 +99,8 @@ func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	}
 }
 
-// Join adds this node to the roster, with a counter above all others. After Output.Rival was set, call it again to reclaim the node's name.
+// Join adds this node to the roster, with a counter above all others. After Output.Rival was set,
+// call it again to reclaim the node's name.
 func (n *Node) Join(now time.Time) {
 	n.now = now
 	me := n.roster[n.cfg.Node]
@@ -123,7 +126,8 @@ func (n *Node) Join(now time.Time) {
 // SetAddr replaces Config.Addr. The next Join announces it.
 func (n *Node) SetAddr(addr string) { n.cfg.Addr = addr }
 
-// Forget removes another node from the cluster, also one that was only evicted so far. A non-voter may return.
+// Forget removes another node from the cluster, also one that was only evicted so far. A non-voter
+// may return.
 func (n *Node) Forget(now time.Time, node string) error {
 	n.now = now
 	e, known := n.roster[node]
@@ -143,11 +147,12 @@ func (n *Node) Forget(now time.Time, node string) error {
 	return nil
 }
 
-// MergeRoster merges a roster that arrived outside of frames, on a stream that anybody can open unless gossip is encrypted. This is how a restarted
-// node becomes a member.
+// MergeRoster merges a roster that arrived outside of frames, on a stream that anybody can open
+// unless gossip is encrypted. This is how a restarted node becomes a member.
 //
-// Once this node has joined, it accepts only Joined entries from such a roster, and learns from the frames of members which nodes have left or were
-// forgotten. The exception is a roster that evicts this node. It is merged whole, so that nodes that were evicted together with this one cannot
+// Once this node has joined, it accepts only Joined entries from such a roster, and learns from the
+// frames of members which nodes have left or were forgotten. The exception is a roster that evicts
+// this node. It is merged whole, so that nodes that were evicted together with this one cannot
 // restore its vote.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
@@ -163,8 +168,9 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	if n.phase != Joining && !n.evictsUs(es) {
 		for i, e := range es {
 			if e.Node == n.cfg.Node && e.Writer != n.cfg.Writer && e.State != Joined && e.compare(n.roster[e.Node]) > 0 {
-				// The entry says that an earlier process of this node was removed or has left. Mark it as Joined, so that it is reported as
-				// Output.Rival and the caller reclaims the name with Join.
+				// The entry says that an earlier process of this node was removed or has left. Mark
+				// it as Joined, so that it is reported as Output.Rival and the caller reclaims the
+				// name with Join.
 				es[i].State, es[i].Counter = Joined, e.Counter+1
 			}
 		}
@@ -173,9 +179,10 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.merge(es)
 }
 
-// undoMutualForget handles the roster es from the other side of a partition, if each side has forgotten the other. It changes es so that this node and
-// the peers that it hears are members again. Sides can forget each other if a partition shifts while a node is being forgotten, so that each had a
-// majority of its own.
+// undoMutualForget handles the roster es from the other side of a partition, if each side has
+// forgotten the other. It changes es so that this node and the peers that it hears are members
+// again. Sides can forget each other if a partition shifts while a node is being forgotten, so that
+// each had a majority of its own.
 func (n *Node) undoMutualForget(es []Entry) {
 	forgotByThem, forgotByUs := false, false
 	for _, e := range es {
@@ -206,8 +213,9 @@ const (
 	leaveAnnounced = 3 // rounds in which a node says that it has left, as frames may be lost
 )
 
-// Leave starts a graceful shutdown. The node delivers its changes so far to its peers, and then announces that it has left. If stay is true, it
-// remains a member instead, because it will be restarted. The caller must keep calling Tick until Done reports true.
+// Leave starts a graceful shutdown. The node delivers its changes so far to its peers, and then
+// announces that it has left. If stay is true, it remains a member instead, because it will be
+// restarted. The caller must keep calling Tick until Done reports true.
 func (n *Node) Leave(now time.Time, stay bool) {
 	n.now = now
 	n.drain(true)
@@ -235,8 +243,8 @@ func (n *Node) tickLeave() {
 	}
 }
 
-// flushed reports whether every peer that hears this node has acknowledged the changes from before Leave. Peers can get later changes from other
-// nodes.
+// flushed reports whether every peer that hears this node has acknowledged the changes from before
+// Leave. Peers can get later changes from other nodes.
 func (n *Node) flushed() bool {
 	for _, p := range n.peers {
 		since := p.waitingSince()

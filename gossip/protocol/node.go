@@ -21,14 +21,17 @@ type Config struct {
 
 	State State
 
-	// Rejoin is called when this node learns that it was evicted, before it joins again. absentSince is zero if it is not known. If Rejoin returns
-	// false, the node ends with ErrForgotten instead. It must not block or call this node.
+	// Rejoin is called when this node learns that it was evicted, before it joins again.
+	// absentSince is zero if it is not known. If Rejoin returns false, the node ends with
+	// ErrForgotten instead. It must not block or call this node.
 	Rejoin func(absentSince time.Time) bool
 
-	// Data returns what the node has from its stores, and a number that rises while it reads them. It must not block. nil means OwnData.
+	// Data returns what the node has from its stores, and a number that rises while it reads them.
+	// It must not block. nil means OwnData.
 	Data func() (data Data, progress uint64)
 
-	// Stores returns the shared stores in the node's config, and those of them that it has not read. It must not block. nil means none.
+	// Stores returns the shared stores in the node's config, and those of them that it has not
+	// read. It must not block. nil means none.
 	Stores func() (all, unread Stores)
 
 	// Package gossip sets the following fields once it is listening.
@@ -36,8 +39,8 @@ type Config struct {
 	Announced func(Entry) int // the Version that a peer announces
 }
 
-// Node is the protocol state of one node. The caller passes in the current time, and acts on Output after each call. A Node is not safe for concurrent
-// use.
+// Node is the protocol state of one node. The caller passes in the current time, and acts on Output
+// after each call. A Node is not safe for concurrent use.
 type Node struct {
 	cfg     Config
 	cluster uint32
@@ -136,7 +139,8 @@ func (n *Node) Output() Output {
 	return out
 }
 
-// Output lists the actions that the caller must carry out for a node, and events that it may want to count.
+// Output lists the actions that the caller must carry out for a node, and events that it may want
+// to count.
 type Output struct {
 	Messages []Message
 	Log      []slog.Record

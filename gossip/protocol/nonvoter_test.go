@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// The writer ID is part of the wire format. It alone lets a node recognize a non-voter that it has never contacted.
+// The writer ID is part of the wire format. It alone lets a node recognize a non-voter that it has
+// never contacted.
 func TestARosterEntryTellsOfANonVoter(t *testing.T) {
 	writer := NonVoterWriter("app", 7)
 	if writer != 0xe0957cd3_00000007 {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// peer is another member, and what is known about the link to it. When a node restarts, its new writer is a new peer, which
-// has received nothing yet.
+// peer is another member, and what is known about the link to it. When a node restarts, its new
+// writer is a new peer, which has received nothing yet.
 type peer struct {
 	Entry
 	index      int           // position of the peer's entry in the sorted roster
@@ -72,8 +72,9 @@ type bitset []byte
 func (b bitset) has(i int) bool { return i/8 < len(b) && b[i/8]>>(i%8)&1 == 1 }
 func (b bitset) set(i int)      { b[i/8] |= 1 << (i % 8) }
 
-// newPeer returns the peer for a roster entry. Its first frame is delayed by an offset derived from its name, to spread frames over a round. Its
-// sequence numbers start above all those used so far, because the same writer may have been a peer before.
+// newPeer returns the peer for a roster entry. Its first frame is delayed by an offset derived from
+// its name, to spread frames over a round. Its sequence numbers start above all those used so far,
+// because the same writer may have been a peer before.
 func (n *Node) newPeer(e Entry) *peer {
 	interval := n.cfg.RoundWAN
 	if e.Region == n.cfg.Region {
@@ -122,7 +123,8 @@ func (p *peer) streams() (n int) {
 	return n
 }
 
-// waitingSince returns the time of the oldest change that p has not acknowledged, or the zero time if there is none.
+// waitingSince returns the time of the oldest change that p has not acknowledged, or the zero time
+// if there is none.
 func (p *peer) waitingSince() (oldest time.Time) {
 	waiting := []time.Time{p.scanSince, p.droppedSince, p.fresh.since, p.backlog.since, p.large.since}
 	for i := range p.inFlight {

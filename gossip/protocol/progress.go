@@ -7,8 +7,9 @@ import (
 
 const maxChunkSums = 1 << 16 // limit on fetched.chunks
 
-// report is the section in which a node says what it holds, and how far it has served the receiver's sync. It is in every packet, unless the sender
-// is established and serves no sync to the receiver. Older releases skip it, and send none.
+// report is the section in which a node says what it holds, and how far it has served the
+// receiver's sync. It is in every packet, unless the sender is established and serves no sync to
+// the receiver. Older releases skip it, and send none.
 //
 //	holds (1), progress, sync ID (8), items, total
 type report struct {
@@ -48,7 +49,8 @@ func (n *Node) reportFor(p *peer) []byte {
 	return appendSection(nil, kindReport, r.encode())
 }
 
-// fetched is how far the syncs from one peer have got since the last one that finished. A sync that starts over advances only beyond that.
+// fetched is how far the syncs from one peer have got since the last one that finished. A sync that
+// starts over advances only beyond that.
 type fetched struct {
 	items  uint64
 	chunks map[uint32]bool // checksums of the streams of a peer that sends no reports
@@ -87,7 +89,8 @@ func (n *Node) noteReport(p *peer, f *frame) {
 	}
 }
 
-// noteChunk estimates the progress of a sync from a peer that sends no reports. All but the end of a sync comes by stream, and new changes rarely do.
+// noteChunk estimates the progress of a sync from a peer that sends no reports. All but the end of
+// a sync comes by stream, and new changes rarely do.
 func (n *Node) noteChunk(p *peer, items []byte, changed int) {
 	n.sync.itemsAt = n.now
 	sum := crc32.Checksum(items, castagnoli)

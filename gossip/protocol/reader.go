@@ -2,7 +2,8 @@ package protocol
 
 import "encoding/binary"
 
-// reader decodes values from the front of b. Once a value is missing or malformed, bad is set and stays set.
+// reader decodes values from the front of b. Once a value is missing or malformed, bad is set and
+// stays set.
 type reader struct {
 	b   []byte
 	bad bool

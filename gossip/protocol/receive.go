@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Receive handles a frame that arrived at the given time. A frame that is not valid changes nothing, and is counted in Output.Dropped.
+// Receive handles a frame that arrived at the given time. A frame that is not valid changes
+// nothing, and is counted in Output.Dropped.
 func (n *Node) Receive(now, arrived time.Time, b []byte) {
 	n.now = now
 	f, err := decodeFrame(b)
@@ -33,8 +34,9 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 		}
 	}
 	n.out.From = p.Node
-	// After a silence, or if it has just joined, p needs time to hear all members, so updateHears ignores its reports for a while from steadySince.
-	// That is not needed for the first frame of a peer that joined before us.
+	// After a silence, or if it has just joined, p needs time to hear all members, so updateHears
+	// ignores its reports for a while from steadySince. That is not needed for the first frame of a
+	// peer that joined before us.
 	if !n.hearsNow(p) && (!p.heardAt.IsZero() || p.Counter > n.roster[n.cfg.Node].Counter) {
 		p.steadySince = now
 	}
@@ -51,8 +53,8 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 	n.receiveSections(p, f)
 }
 
-// sender returns the peer that f is from, or nil if f is to be ignored. After a restart, a node is unknown until its new entry has
-// come by MergeRoster.
+// sender returns the peer that f is from, or nil if f is to be ignored. After a restart, a node is
+// unknown until its new entry has come by MergeRoster.
 func (n *Node) sender(f *frame) *peer {
 	e, known := n.roster[f.node]
 	p := n.byName[f.node]
@@ -80,7 +82,8 @@ func (n *Node) sender(f *frame) *peer {
 	return nil
 }
 
-// sendRemoval sends the roster to a node that does not know yet that it was removed. It sends at most one such frame a second.
+// sendRemoval sends the roster to a node that does not know yet that it was removed. It sends at
+// most one such frame a second.
 func (n *Node) sendRemoval(e Entry) {
 	if n.phase == Joining || n.now.Sub(n.removalSent) < time.Second {
 		return
@@ -133,7 +136,8 @@ func (n *Node) receiveSections(p *peer, f *frame) {
 	}
 }
 
-// receiveItems merges items from p. If the state cannot take them yet, their frame counts as lost, so p sends them again.
+// receiveItems merges items from p. If the state cannot take them yet, their frame counts as lost,
+// so p sends them again.
 func (n *Node) receiveItems(p *peer, f *frame, items []byte) {
 	changed, err := n.unpack(items)
 	n.changed(changed, p)

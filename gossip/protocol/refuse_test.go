@@ -49,7 +49,8 @@ func TestBadFramesAreCountedAndHarmless(t *testing.T) {
 				t.Errorf("%s: %+v", reason, a.View().Members)
 			}
 		}
-		// These two frames are valid: an old one, whose header is ignored, and one that acknowledges the frames of another writer.
+		// These two frames are valid: an old one, whose header is ignored, and one that
+		// acknowledges the frames of another writer.
 		clear(a.dropped)
 		a.receive(frame(func(*head) {}))
 		a.receive(frame(func(h *head) { h.to, h.acks = 5, acks{newest: 1 << 60, floor: 1 << 60} }))
@@ -78,7 +79,8 @@ func TestHeaderRefusedMeansFrameRefused(t *testing.T) {
 	})
 }
 
-// An outsider cannot know a member's writer ID, which is random. So its frames cannot change the roster, whatever node name it uses.
+// An outsider cannot know a member's writer ID, which is random. So its frames cannot change the
+// roster, whatever node name it uses.
 func TestStrangersFrameChangesNoRoster(t *testing.T) {
 	withCluster(t, 5, 3, func(t *testing.T, c *cluster, ns []*testNode) {
 		before := ns[0].roster["b"]
@@ -108,8 +110,8 @@ func TestStrangersFrameChangesNoRoster(t *testing.T) {
 	})
 }
 
-// A faulty member, or an old roster file, may contain the highest counter there is. No later one could be above it, so its node
-// could never join again.
+// A faulty member, or an old roster file, may contain the highest counter there is. No later one
+// could be above it, so its node could never join again.
 func TestHighestCounterKeepsNobodyOut(t *testing.T) {
 	for _, state := range []MemberState{Joined, Left, Forgotten} {
 		worst := func(known []Entry) []Entry {

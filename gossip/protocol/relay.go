@@ -39,8 +39,9 @@ func (n *Node) changed(ids []uint32, from *peer) {
 	}
 }
 
-// queueChanges queues the changes since the last tick for all peers (rule 1). If any node has stopped hearing another one, it also queues again the
-// changes that peers sent us during the last lease (rule 3).
+// queueChanges queues the changes since the last tick for all peers (rule 1). If any node has
+// stopped hearing another one, it also queues again the changes that peers sent us during the last
+// lease (rule 3).
 func (n *Node) queueChanges() {
 	linkLost := n.updateHeard()
 	first := n.relayed
@@ -94,14 +95,16 @@ func (n *Node) queueChange(p *peer, c change) {
 	}
 }
 
-// reachUnknown reports whether we have yet to learn whether p and the sender of a change (the parameter from) hear each other. It returns false if we
-// no longer hear the sender. The sender may then have been cut off before its change reached p, and there is no information to wait for.
+// reachUnknown reports whether we have yet to learn whether p and the sender of a change (the
+// parameter from) hear each other. It returns false if we no longer hear the sender. The sender may
+// then have been cut off before its change reached p, and there is no information to wait for.
 func (n *Node) reachUnknown(from, p *peer) bool {
 	return n.hearsNow(from) && (from.hears == nil || p.hears == nil)
 }
 
-// limitQueues keeps the queues of p within maxQueued. If too many relayed changes are pending, they are dropped, because their senders most likely
-// deliver them to p directly. If they do not, an audit repairs the difference.
+// limitQueues keeps the queues of p within maxQueued. If too many relayed changes are pending, they
+// are dropped, because their senders most likely deliver them to p directly. If they do not, an
+// audit repairs the difference.
 func (n *Node) limitQueues(p *peer) {
 	pending := 0
 	for _, q := range p.relayPending {
@@ -122,7 +125,8 @@ func (n *Node) limitQueues(p *peer) {
 	}
 }
 
-// updateHeard notes which peers we hear. It reports whether any node has stopped hearing another one since the last tick.
+// updateHeard notes which peers we hear. It reports whether any node has stopped hearing another
+// one since the last tick.
 func (n *Node) updateHeard() bool {
 	n.hears = make(bitset, (len(n.entries)+7)/8)
 	for _, p := range n.peers {
@@ -143,7 +147,8 @@ func (n *Node) hearsNow(p *peer) bool {
 	return n.now.Sub(p.heardAt) <= min(missedRounds*n.heartbeatEvery(p)+p.rtt+n.cfg.RoundRegion, n.cfg.Lease/2)
 }
 
-// updateHears records which members p hears. It ignores the report for half a lease after a silence, because p needs time to hear all members again.
+// updateHears records which members p hears. It ignores the report for half a lease after a
+// silence, because p needs time to hear all members again.
 func (n *Node) updateHears(p *peer, members bitset) {
 	if n.now.Sub(p.steadySince) < n.cfg.Lease/2 {
 		return
@@ -165,8 +170,9 @@ func (n *Node) updateHears(p *peer, members bitset) {
 	p.hears = hears
 }
 
-// unpack merges items into the state, and returns the IDs of those that changed. After ErrNotYet, the peer must resend the items. After any other
-// error they count as received, because they would only be rejected again.
+// unpack merges items into the state, and returns the IDs of those that changed. After ErrNotYet,
+// the peer must resend the items. After any other error they count as received, because they would
+// only be rejected again.
 func (n *Node) unpack(items []byte) (changed []uint32, err error) {
 	if len(items) == 0 {
 		return nil, nil

@@ -60,7 +60,8 @@ func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 	})
 }
 
-// A peer of an unknown version does not get the newer kinds of items. One that never announces a version runs the first release.
+// A peer of an unknown version does not get the newer kinds of items. One that never announces a
+// version runs the first release.
 func TestFirstSyncWaitsBrieflyForTheVersion(t *testing.T) {
 	for _, version := range []int{Version, 0} {
 		c, announced := newCluster(t, 1), 0
@@ -194,8 +195,9 @@ func TestLargeItemsDelayNoOthers(t *testing.T) {
 	})
 }
 
-// An acknowledged stream does not prove that the peer heard us recently, because it may have been in transit for long. The packets before it must
-// still advance ProvenAt, even if the newest frame is always a stream.
+// An acknowledged stream does not prove that the peer heard us recently, because it may have been
+// in transit for long. The packets before it must still advance ProvenAt, even if the newest frame
+// is always a stream.
 func TestStreamsHideNoProof(t *testing.T) {
 	withCluster(t, 14, 2, func(t *testing.T, c *cluster, ns []*testNode) {
 		for step := range uint64(100) {
@@ -251,8 +253,8 @@ func TestAuditRepairsDifferences(t *testing.T) {
 	}
 }
 
-// The new node c syncs from a while it is cut off from b. Meanwhile, b may deliver an item to a without knowing that c needs it too. An early audit
-// after the partition must bring that item to c.
+// The new node c syncs from a while it is cut off from b. Meanwhile, b may deliver an item to a
+// without knowing that c needs it too. An early audit after the partition must bring that item to c.
 func TestANodeThatSyncedDuringAPartitionIsAuditedSoonAfter(t *testing.T) {
 	withCluster(t, 13, 2, func(t *testing.T, c *cluster, ns []*testNode) {
 		late := c.start("c")

@@ -20,13 +20,15 @@ const (
 	// MaxRosterBytes is an upper bound on the size of an encoded roster.
 	MaxRosterBytes = 256 << 10
 
-	// maxCounterJump is how far a counter may be above all known counters. Each start, leave and forget raises the counter by one, so a cluster needs
-	// a century to get that far. Without this limit, a single entry could take the highest possible counter, and no later entry for its node could
-	// ever win.
+	// maxCounterJump is how far a counter may be above all known counters. Each start, leave and
+	// forget raises the counter by one, so a cluster needs a century to get that far. Without this
+	// limit, a single entry could take the highest possible counter, and no later entry for its
+	// node could ever win.
 	maxCounterJump = 1 << 32
 )
 
-// MemberState is what the roster says about a node. Of two entries with the same counter, the one with the later state wins.
+// MemberState is what the roster says about a node. Of two entries with the same counter, the one
+// with the later state wins.
 type MemberState uint8
 
 const (
@@ -37,8 +39,8 @@ const (
 
 func (s MemberState) String() string { return [...]string{"joined", "left", "forgotten"}[s] }
 
-// Entry is what the roster says about one node. Of two entries for a node, the one with the higher counter
-// wins, then the later state, then the larger writer.
+// Entry is what the roster says about one node. Of two entries for a node, the one with the higher
+// counter wins, then the later state, then the larger writer.
 type Entry struct {
 	Node    string      `json:"node"`
 	Region  string      `json:"region"`
@@ -81,8 +83,8 @@ func (r roster) merge(es []Entry) (changed bool, dropped int) {
 	return changed, dropped + r.trim()
 }
 
-// trim drops the removed nodes in excess of maxRemoved, and returns their number. It drops the lowest counters first, so every node drops the same
-// entries.
+// trim drops the removed nodes in excess of maxRemoved, and returns their number. It drops the
+// lowest counters first, so every node drops the same entries.
 func (r roster) trim() int {
 	removed := slices.DeleteFunc(r.sorted(), func(e Entry) bool { return e.State == Joined })
 	slices.SortStableFunc(removed, func(a, b Entry) int { return cmp.Compare(a.Counter, b.Counter) })

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go, the report in progress.go, and the stores in stores.go.
-// Items run to the end of the body.
+// The bodies of a frame's sections are encoded as follows. The roster section is described in
+// roster.go, the report in progress.go, and the stores in stores.go. Items run to the end of the body.
 //
 //	sync request, sync done   id (8)
 //	items                     items
@@ -22,10 +22,11 @@ const (
 	maxPoint    = 4096    // maximum size of State.AuditPoint, in bytes
 )
 
-// auditMessage is a message of an audit, except for the reply, in which two nodes compare checksums of their items to find and repair differences. The
-// first, "audit sums", sets sums to one checksum for each range of items. The answer, "audit diff", sets ranges to the indexes of the ranges whose
-// checksums differ, and items to the answering node's items in them. Both carry the audit's id, and in point the moment for which the checksums are
-// computed (see State.AuditPoint).
+// auditMessage is a message of an audit, except for the reply, in which two nodes compare checksums
+// of their items to find and repair differences. The first, "audit sums", sets sums to one checksum
+// for each range of items. The answer, "audit diff", sets ranges to the indexes of the ranges whose
+// checksums differ, and items to the answering node's items in them. Both carry the audit's id, and
+// in point the moment for which the checksums are computed (see State.AuditPoint).
 type auditMessage struct {
 	id      uint64
 	point   []byte

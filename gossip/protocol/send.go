@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// packetsPerTick limits what one peer gets in one tick to some 1 MB/s at the default round, as more would
-	// overflow its socket's receive buffer. A larger backlog goes by stream.
+	// packetsPerTick limits what one peer gets in one tick to some 1 MB/s at the default round, as
+	// more would overflow its socket's receive buffer. A larger backlog goes by stream.
 	packetsPerTick = 50
 	bytesPerTick   = 1 << 20 // no more streams are packed from one queue in a tick, so that heartbeats stay on time
 	scanBatch      = 4096    // items that State.Scan returns at a time
@@ -62,7 +62,8 @@ func (n *Node) send(p *peer, d *draft) {
 	})
 }
 
-// sendRound sends p its queued items. It always sends one frame, to carry the acknowledgements, and up to packetsPerTick if there are more items.
+// sendRound sends p its queued items. It always sends one frame, to carry the acknowledgements, and
+// up to packetsPerTick if there are more items.
 func (n *Node) sendRound(p *peer) {
 	if !p.more || !n.now.Before(p.next) {
 		p.next = p.next.Add(p.interval)
@@ -91,15 +92,17 @@ func (n *Node) sendRound(p *peer) {
 	}
 }
 
-// addSyncRequest adds our pending sync request, if any. Every packet of a round must carry it: p treats a frame without the request as the end of the
-// sync, and would then never report the sync as done.
+// addSyncRequest adds our pending sync request, if any. Every packet of a round must carry it: p
+// treats a frame without the request as the end of the sync, and would then never report the sync
+// as done.
 func (d *draft) addSyncRequest(p *peer) {
 	if p.syncRequest != 0 {
 		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, p.syncRequest))
 	}
 }
 
-// silent reports whether no frame of p arrived for a lease. It still gets frames, so that the link can recover, but no items.
+// silent reports whether no frame of p arrived for a lease. It still gets frames, so that the link
+// can recover, but no items.
 func (n *Node) silent(p *peer) bool { return n.now.Sub(p.heardAt) > n.cfg.Lease }
 
 func (n *Node) takesItems(p *peer) bool { return !n.silent(p) && !n.now.Before(p.pausedUntil) }
@@ -164,8 +167,8 @@ func (n *Node) sendBacklog(p *peer) {
 	}
 }
 
-// sendStream sends one section by stream, with the first count items of q. It reports false if the section is too large, or too many
-// streams are under way.
+// sendStream sends one section by stream, with the first count items of q. It reports false if the
+// section is too large, or too many streams are under way.
 func (n *Node) sendStream(p *peer, k kind, body []byte, q *queue, count int) bool {
 	if p.streams() >= p.window.streams()+spareStreams {
 		n.drop(DropOutbox)
@@ -186,8 +189,8 @@ func (n *Node) sendStream(p *peer, k kind, body []byte, q *queue, count int) boo
 	return true
 }
 
-// StreamEnded reports the result of sending m by stream. If m was written, the wait for its acknowledgement starts now. Otherwise its items are queued
-// again.
+// StreamEnded reports the result of sending m by stream. If m was written, the wait for its
+// acknowledgement starts now. Otherwise its items are queued again.
 func (n *Node) StreamEnded(now time.Time, m Message, written bool) {
 	n.now = now
 	p := n.byName[m.To.Node]
@@ -222,8 +225,9 @@ func (n *Node) needsStream(p *peer, q *queue) bool {
 	return float64(len(q.ids))*n.itemSize > float64(64<<10*max(1, p.interval/n.cfg.RoundRegion))
 }
 
-// pack packs as many leading items of q as fit into room bytes, and returns them with the number of IDs covered. If the first item alone exceeds
-// room, so does the result. The result is valid until the next call.
+// pack packs as many leading items of q as fit into room bytes, and returns them with the number of
+// IDs covered. If the first item alone exceeds room, so does the result. The result is valid until
+// the next call.
 func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
 	if len(q.ids) == 0 {
 		return nil, 0
@@ -245,13 +249,15 @@ func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
 	return n.packed, count
 }
 
-// awaitsVersion reports whether p's sync should stay open because p's version announcement may still arrive, and would make more kinds of items
-// eligible. The wait is limited, because the first release announces no version.
+// awaitsVersion reports whether p's sync should stay open because p's version announcement may
+// still arrive, and would make more kinds of items eligible. The wait is limited, because the first
+// release announces no version.
 func (n *Node) awaitsVersion(p *peer) bool {
 	return p.version == 0 && n.now.Sub(p.syncSince) < versionPatience && n.cfg.State.Beyond(0)
 }
 
-// updateVersion records a higher version announced by p. If items were withheld because p seemed too old for their kind, all items are queued again.
+// updateVersion records a higher version announced by p. If items were withheld because p seemed
+// too old for their kind, all items are queued again.
 func (n *Node) updateVersion(p *peer) {
 	if v := n.cfg.Announced(p.Entry); v > p.version {
 		if n.cfg.State.Beyond(p.version) {

@@ -18,7 +18,8 @@ type serving struct {
 	isCounted bool
 }
 
-// owed returns how many queued or sent items p must acknowledge before its sync is done. Later changes are not among them, as those never end.
+// owed returns how many queued or sent items p must acknowledge before its sync is done. Later
+// changes are not among them, as those never end.
 func (p *peer) owed() int {
 	count := len(p.backlog.ids)
 	if !p.large.since.After(p.serving.since) {
@@ -32,7 +33,8 @@ func (p *peer) owed() int {
 	return count
 }
 
-// noteDelivered returns how many items of its sync p has acknowledged, and records whether that has advanced.
+// noteDelivered returns how many items of its sync p has acknowledged, and records whether that has
+// advanced.
 func (n *Node) noteDelivered(p *peer) int {
 	s := &p.serving
 	items := max(0, s.scanned-p.owed())

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A returning node is sent what it has missed before it asks for a sync. The sync has to wait for those streams, so their delivery is progress.
+// A returning node is sent what it has missed before it asks for a sync. The sync has to wait for
+// those streams, so their delivery is progress.
 func TestStreamsFromBeforeASyncCountAsItsProgress(t *testing.T) {
 	n, p := &Node{now: time.Unix(1, 0)}, new(peer)
 	for range 2 {

@@ -2,17 +2,21 @@ package protocol
 
 import "errors"
 
-// ErrNotYet is wrapped by an error of State.Unpack if the state cannot take the items yet. They are sent again.
+// ErrNotYet is wrapped by an error of State.Unpack if the state cannot take the items yet. They are
+// sent again.
 var ErrNotYet = errors.New("gossip: not ready yet")
 
-// State is the replicated state as the protocol sees it: numbered items, and bytes that only the state understands. It may be used by
-// other goroutines meanwhile, but must not call the node that calls it. The number of an item is valid on this node only.
+// State is the replicated state as the protocol sees it: numbered items, and bytes that only the
+// state understands. It may be used by other goroutines meanwhile, but must not call the node that
+// calls it. The number of an item is valid on this node only.
 type State interface {
-	// Drain appends the IDs of the items that this node itself has changed since the last Drain, without duplicates.
+	// Drain appends the IDs of the items that this node itself has changed since the last Drain,
+	// without duplicates.
 	Drain(ids []uint32) []uint32
-	// Pack appends the leading items of ids, at most max bytes, and returns how many ids it covered. That is at least one,
-	// even if its item alone exceeds max. An item that no longer exists, or of a kind that a node of this Version does not
-	// know, is covered and takes no room. So the result may be empty.
+	// Pack appends the leading items of ids, at most max bytes, and returns how many ids it
+	// covered. That is at least one, even if its item alone exceeds max. An item that no longer
+	// exists, or of a kind that a node of this Version does not know, is covered and takes no room.
+	// So the result may be empty.
 	Pack(dst []byte, ids []uint32, max, version int) (items []byte, covered int)
 	// Beyond reports whether there are kinds of items that a node of this Version does not know.
 	Beyond(version int) bool
@@ -21,14 +25,15 @@ type State interface {
 	Unpack(items []byte, ids []uint32) (changed []uint32, err error)
 	// Header appends what every frame to peer must carry: at most MaxHeader bytes.
 	Header(dst []byte, peer string) []byte
-	// Heard receives the header of a frame from node, before the frame's items are unpacked. An error rejects the whole frame. Heard is not called for
-	// frames that arrive after a newer one.
+	// Heard receives the header of a frame from node, before the frame's items are unpacked. An
+	// error rejects the whole frame. Heard is not called for frames that arrive after a newer one.
 	Heard(node string, header []byte) error
-	// Scan iterates over all items. It appends up to max IDs starting at cursor, which is 0 at first, and returns the next cursor, or 0 at the end.
+	// Scan iterates over all items. It appends up to max IDs starting at cursor, which is 0 at
+	// first, and returns the next cursor, or 0 at the end.
 	Scan(cursor uint64, ids []uint32, max int) (out []uint32, next uint64)
-	// AuditPoint appends the moment for which two nodes compare checksums. Audit computes one for each range of keys,
-	// and AuditRange appends the ids of the items in range i of n. Both leave out kinds of items that a node of this
-	// Version does not know.
+	// AuditPoint appends the moment for which two nodes compare checksums. Audit computes one for
+	// each range of keys, and AuditRange appends the ids of the items in range i of n. Both leave
+	// out kinds of items that a node of this Version does not know.
 	AuditPoint(dst []byte) []byte
 	Audit(point []byte, sums []uint64, version int) error
 	AuditRange(point []byte, i, n int, ids []uint32, version int) ([]uint32, error)

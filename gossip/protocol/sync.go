@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// This file implements rule 4 of the package comment. After its start, a node requests a full sync from one peer, and repeats the request in every
-// frame to that peer. The peer queues all its items, and reports the sync as done when they have all been acknowledged.
+// This file implements rule 4 of the package comment. After its start, a node requests a full sync
+// from one peer, and repeats the request in every frame to that peer. The peer queues all its
+// items, and reports the sync as done when they have all been acknowledged.
 //
-// If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them. It also finds changes that a
-// member on the other side of a partition delivered to the peer before that member knew of this node.
+// If the peer fails before that, this node may be the only one left with some of the items. An
+// early audit finds them. It also finds changes that a member on the other side of a partition
+// delivered to the peer before that member knew of this node.
 const (
 	syncPeerTimeout = 5 * time.Second  // another peer is asked if no items arrive for this long; see syncState.patience
 	syncTimeout     = 15 * time.Second // the node continues without its initial sync after this long; a first load, after this long without progress
@@ -34,27 +36,29 @@ type syncState struct {
 
 	advancedAt time.Time // when the node joined, or a sync last got further than before; new changes and repeated items do not count
 
-	// patience is added to syncPeerTimeout for a peer that is heard. It grows with each change of peers, which starts over and would otherwise keep a
-	// slow sync from ending.
+	// patience is added to syncPeerTimeout for a peer that is heard. It grows with each change of
+	// peers, which starts over and would otherwise keep a slow sync from ending.
 	patience time.Duration
 
 	askedAt map[string]time.Time // when each node was last asked, by name
 }
 
-// founders is a Bloom filter of the nodes that founded a cluster, with three bits for each. Usually there is one founder, but clusters that formed
-// separately may merge. A node that lacks one of a peer's bits requests a full sync from that peer.
+// founders is a Bloom filter of the nodes that founded a cluster, with three bits for each. Usually
+// there is one founder, but clusters that formed separately may merge. A node that lacks one of a
+// peer's bits requests a full sync from that peer.
 type founders uint64
 
 func founderOf(writer uint64) founders {
 	return 1<<(writer%64) | 1<<(writer>>6%64) | 1<<(writer>>12%64)
 }
 
-// hasMore reports whether this node needs a full sync from p: either p has the state of a separately founded cluster, or p may have changes that this
-// node missed while it was evicted.
+// hasMore reports whether this node needs a full sync from p: either p has the state of a
+// separately founded cluster, or p may have changes that this node missed while it was evicted.
 func (n *Node) hasMore(p *peer) bool { return p.syncDue || p.founders&^n.sync.founders != 0 }
 
-// noteHeard is called while p is reachable. It schedules an early audit if p was unreachable when this node's sync ended, unless p was only slow to be
-// discovered, that is, within half a lease of joining.
+// noteHeard is called while p is reachable. It schedules an early audit if p was unreachable when
+// this node's sync ended, unless p was only slow to be discovered, that is, within half a lease of
+// joining.
 func (n *Node) noteHeard(p *peer) {
 	if p.missedSync && n.now.Sub(n.sync.started) > n.cfg.Lease/2 {
 		n.auditSoon()
@@ -77,7 +81,8 @@ func (n *Node) startSync() {
 	n.sync.advancedAt = n.now
 }
 
-// isCatchingUp reports whether the initial sync advances. Its peer must have been established, or nodes that restart together would wait for each other.
+// isCatchingUp reports whether the initial sync advances. Its peer must have been established, or
+// nodes that restart together would wait for each other.
 func (n *Node) isCatchingUp() bool {
 	s := &n.sync
 	isInitial := s.doneBy == "" && s.peer != nil
@@ -122,8 +127,8 @@ func (n *Node) tickSync() {
 	if n.phase == Synced && !s.needed {
 		s.needed = n.bestSyncPeer(false) != nil
 		if !s.needed && s.founders == 0 && !slices.ContainsFunc(n.peers, n.silent) {
-			// No member has founded a cluster or synced from one, so their combined state becomes the cluster's. The lowest writer ID counts as the
-			// founder.
+			// No member has founded a cluster or synced from one, so their combined state becomes
+			// the cluster's. The lowest writer ID counts as the founder.
 			first := n.cfg.Writer
 			for _, p := range n.peers {
 				first = min(first, p.Writer)
@@ -155,8 +160,10 @@ func (n *Node) shouldAsk(p *peer) bool {
 	return n.now.Sub(s.itemsAt) >= syncPeerTimeout+s.patience
 }
 
-// bestSyncPeer returns the peer to request a full sync from, or nil. It prefers the best offer for a first load, then a peer with state that this node
-// lacks, then the least recently asked one, then one in our region. Unless the parameter any is true, it considers only peers with the cluster's state.
+// bestSyncPeer returns the peer to request a full sync from, or nil. It prefers the best offer for
+// a first load, then a peer with state that this node lacks, then the least recently asked one,
+// then one in our region. Unless the parameter any is true, it considers only peers with the
+// cluster's state.
 func (n *Node) bestSyncPeer(any bool) (best *peer) {
 	better := func(p, q *peer) bool {
 		if a, b := n.offer(p), n.offer(q); a != b {

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// TestTranscripts runs the scripts in testdata. Lines that begin with ">" are commands. Each is followed by the frames that the nodes then sent,
-// except those that only carry acknowledgements. To regenerate the files, run the test with -update and review the diff.
+// TestTranscripts runs the scripts in testdata. Lines that begin with ">" are commands. Each is
+// followed by the frames that the nodes then sent, except those that only carry acknowledgements.
+// To regenerate the files, run the test with -update and review the diff.
 //
 //	start a b                a set k1=7            a knows               wait 1s          a sees b
 //	a forget b               a leaves              a crashes             a restarts [with its roster]

@@ -2,8 +2,9 @@ package protocol
 
 import "time"
 
-// Each stream is a new connection, which spends most of its time in TCP's slow start, and which its receiver closes after 5 s. So a distant peer needs
-// many large streams at once, and a narrow link needs small ones.
+// Each stream is a new connection, which spends most of its time in TCP's slow start, and which its
+// receiver closes after 5 s. So a distant peer needs many large streams at once, and a narrow link
+// needs small ones.
 const (
 	minStreams = 4  // streams that a window is divided into at least
 	maxStreams = 16 // and at most; a receiver accepts 32 streams and 16 MB from one address
@@ -26,8 +27,8 @@ func (w window) streams() int { return min(max(int(w)/maxChunk, minStreams), max
 // chunk returns how many bytes of items go into one stream.
 func (w window) chunk() int { return int(w) / w.streams() }
 
-// streamArrived widens the window if s was acknowledged promptly. Otherwise the link or the peer is saturated, and more streams would only delay
-// other traffic.
+// streamArrived widens the window if s was acknowledged promptly. Otherwise the link or the peer is
+// saturated, and more streams would only delay other traffic.
 func (p *peer) streamArrived(s *sentFrame, now time.Time) {
 	if now.Sub(s.begun) < min(streamTrips*p.minRTT+p.interval+streamSlack, slowStream) {
 		p.window = min(p.window+window(s.bytes), maxWindow)
@@ -36,7 +37,8 @@ func (p *peer) streamArrived(s *sentFrame, now time.Time) {
 	}
 }
 
-// lose queues the items of a lost frame again. A lost stream halves the window, unless its streams are much smaller already.
+// lose queues the items of a lost frame again. A lost stream halves the window, unless its streams
+// are much smaller already.
 func (p *peer) lose(s *sentFrame) {
 	s.requeue()
 	if s.bytes > 0 && p.window.chunk() > s.bytes/8 {
@@ -44,8 +46,8 @@ func (p *peer) lose(s *sentFrame) {
 	}
 }
 
-// mayStream reports whether another stream with items of q may start. The backlog and new changes have separate allowances, so that neither starves
-// the other.
+// mayStream reports whether another stream with items of q may start. The backlog and new changes
+// have separate allowances, so that neither starves the other.
 func (p *peer) mayStream(q *queue) bool {
 	streams, items := 0, 0
 	for i := range p.inFlight {

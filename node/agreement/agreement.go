@@ -1,4 +1,5 @@
-// Package agreement decides which limits a node enforces: those in its own config file, or newer ones that a peer sent.
+// Package agreement decides which limits a node enforces: those in its own config file, or newer
+// ones that a peer sent.
 package agreement
 
 import (
@@ -52,10 +53,12 @@ func New(cfg Config, file *crdt.Set) *Agreement {
 	return a
 }
 
-// Replace makes the limits of a newly read config file the cluster's limits. If the cluster has different limits of the same or a higher version, the
-// error is an *api.Refusal that says which version to set. force skips the version check, which is how an operator recovers from a bad version.
+// Replace makes the limits of a newly read config file the cluster's limits. If the cluster has
+// different limits of the same or a higher version, the error is an *api.Refusal that says which
+// version to set. force skips the version check, which is how an operator recovers from a bad version.
 //
-// A node that knows no other member accepts any version, because its file is its only source of limits. A partitioned node still knows other members.
+// A node that knows no other member accepts any version, because its file is its only source of
+// limits. A partitioned node still knows other members.
 func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool) error {
 	return a.Reload(File{Limits: limits, Version: version}, force)
 }
@@ -67,7 +70,8 @@ type File struct {
 	Mistakes []mistake.Mistake
 }
 
-// Reload is like Replace, but fails if a mistake in the file would replace an active value, even with force.
+// Reload is like Replace, but fails if a mistake in the file would replace an active value, even
+// with force.
 func (a *Agreement) Reload(f File, force bool) error {
 	a.awaitVersions(f.Limits)
 	a.mu.Lock()
@@ -138,8 +142,9 @@ func (a *Agreement) apply(set *crdt.Set) error {
 	return err
 }
 
-// Offer queues a set of limits that a peer sent, for the Run method to apply. Offer does not apply the set itself, because that visits all buckets and can
-// take longer than gossip.lease, after which a silent member counts as unreachable.
+// Offer queues a set of limits that a peer sent, for the Run method to apply. Offer does not apply
+// the set itself, because that visits all buckets and can take longer than gossip.lease, after
+// which a silent member counts as unreachable.
 func (a *Agreement) Offer(set *crdt.Set) {
 	if o := a.offered.Load(); o == nil || set.Newer(o) {
 		a.offered.Store(set)
@@ -177,12 +182,12 @@ func (a *Agreement) adopt(set *crdt.Set) {
 // Changed reports whether the newest set must be sent to the peers, and resets that flag.
 func (a *Agreement) Changed() bool { return a.changed.Swap(false) }
 
-// CopyTime is how long operators have to copy a new config file to the other nodes before a warning is logged. Often several nodes read the same file,
-// one shortly after the other.
+// CopyTime is how long operators have to copy a new config file to the other nodes before a warning
+// is logged. Often several nodes read the same file, one shortly after the other.
 const CopyTime = time.Minute
 
-// Run applies the sets that peers offer, until done is closed. It logs a warning if this node's file still differs from the active limits after
-// CopyTime.
+// Run applies the sets that peers offer, until done is closed. It logs a warning if this node's
+// file still differs from the active limits after CopyTime.
 func (a *Agreement) Run(done <-chan struct{}) {
 	copied := time.NewTimer(CopyTime)
 	defer copied.Stop()
@@ -222,7 +227,8 @@ type Rejected struct {
 	Why     error
 }
 
-// Reject records that this node cannot apply a set. The node is not ready while that set is newer than the active one.
+// Reject records that this node cannot apply a set. The node is not ready while that set is newer
+// than the active one.
 func (a *Agreement) Reject(r *Rejected) {
 	if old := a.rejected.Load(); r.Edition.Compare(a.InForce().Edition) > 0 && (old == nil || r.Edition.Compare(old.Edition) > 0) {
 		a.rejected.Store(r)
@@ -231,7 +237,8 @@ func (a *Agreement) Reject(r *Rejected) {
 	}
 }
 
-// Rejected returns the newest set that this node has received if it cannot apply that set, and otherwise nil.
+// Rejected returns the newest set that this node has received if it cannot apply that set, and
+// otherwise nil.
 func (a *Agreement) Rejected() *Rejected {
 	if r := a.rejected.Load(); r != nil && r.Edition.Compare(a.InForce().Edition) > 0 {
 		return r
@@ -239,8 +246,9 @@ func (a *Agreement) Rejected() *Rejected {
 	return nil
 }
 
-// Newest returns the newest set of limits that this node knows. The node passes that set on even if it cannot apply it, because a peer may have no other
-// source for it. That peer would otherwise keep old limits forever, and no node would accept its buckets.
+// Newest returns the newest set of limits that this node knows. The node passes that set on even if
+// it cannot apply it, because a peer may have no other source for it. That peer would otherwise
+// keep old limits forever, and no node would accept its buckets.
 func (a *Agreement) Newest() *crdt.Set {
 	if r := a.Rejected(); r != nil && r.Set != nil {
 		return r.Set
@@ -248,7 +256,8 @@ func (a *Agreement) Newest() *crdt.Set {
 	return a.InForce()
 }
 
-// Err returns the reason why this node cannot apply the newest limits that it has received, or nil if it has applied them.
+// Err returns the reason why this node cannot apply the newest limits that it has received, or nil
+// if it has applied them.
 func (a *Agreement) Err() error {
 	r := a.Rejected()
 	if r == nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// drift is the difference between two sets of limits. It is kept, because findings and metrics ask for each limit again and again.
+// drift is the difference between two sets of limits. It is kept, because findings and metrics ask
+// for each limit again and again.
 type drift struct {
 	file, active *crdt.Set
 	differs      map[string]bool // by the name of a limit, or of a plan's entry for it
@@ -24,7 +25,8 @@ func (a *Agreement) Drift(limit string) bool {
 	return a.drift.differs[limit]
 }
 
-// add records the definitions of a set that the other lacks or has changed. A plan's entry counts for its limit too.
+// add records the definitions of a set that the other lacks or has changed. A plan's entry counts
+// for its limit too.
 func (d *drift) add(set, other *crdt.Set) {
 	for i := range set.Limits {
 		own := &set.Limits[i]

@@ -8,13 +8,16 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
-// quietReviews is how many reviews, which happen once per reviewEvery, a node with a file on trial waits for reachable peers to send their limits. The
-// wait must end, because a new peer whose own file is on trial sends no limits.
+// quietReviews is how many reviews, which happen once per reviewEvery, a node with a file on trial
+// waits for reachable peers to send their limits. The wait must end, because a new peer whose own
+// file is on trial sends no limits.
 const quietReviews = 3
 
-// trial is the state of a node that has started with mistakes in its config file, that is, with invalid values that the parser ignores. Such a file must
-// not replace working limits. A reload compares the file with the active limits, but a starting node has to find those first. Until it has, the file is on
-// trial, and the node does not send it to any peer. At compatibility level 2, the mistake may be a removed plan.
+// trial is the state of a node that has started with mistakes in its config file, that is, with
+// invalid values that the parser ignores. Such a file must not replace working limits. A reload
+// compares the file with the active limits, but a starting node has to find those first. Until it
+// has, the file is on trial, and the node does not send it to any peer. At compatibility level 2,
+// the mistake may be a removed plan.
 type trial struct {
 	file     *crdt.Set
 	mistakes []mistake.Mistake
@@ -39,8 +42,9 @@ type standIn struct {
 	set *crdt.Set // nil if peers are sent no set
 }
 
-// Start puts the config file on trial (see the type trial) if it has mistakes. It must be called before gossip runs. The parameter saved holds the limits
-// that were active when the node last stopped, and the parameter before holds the limits that those had replaced. Either may be nil.
+// Start puts the config file on trial (see the type trial) if it has mistakes. It must be called
+// before gossip runs. The parameter saved holds the limits that were active when the node last
+// stopped, and the parameter before holds the limits that those had replaced. Either may be nil.
 func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	if len(mistakes) == 0 {
 		return
@@ -58,8 +62,8 @@ func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	a.compareFile(saved)
 }
 
-// Loading is called with each stored batch of buckets before a starting node loads it. If the disk has no saved limits, the limits in the batch take
-// the place of those of the previous run.
+// Loading is called with each stored batch of buckets before a starting node loads it. If the disk
+// has no saved limits, the limits in the batch take the place of those of the previous run.
 func (a *Agreement) Loading(batch []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,8 +81,9 @@ func (a *Agreement) Loading(batch []byte) {
 	}
 }
 
-// CaughtUp is called once, when a starting node has loaded its customers, and before it is ready. The function assigned returns the number of
-// customers of each plan. Until this call, every plan is assumed to have some.
+// CaughtUp is called once, when a starting node has loaded its customers, and before it is ready.
+// The function assigned returns the number of customers of each plan. Until this call, every plan
+// is assumed to have some.
 func (a *Agreement) CaughtUp(assigned func() map[string]int) {
 	a.assigned.Store(&assigned)
 	if a.standIn.Load() == nil {
@@ -96,9 +101,10 @@ func (a *Agreement) CaughtUp(assigned func() map[string]int) {
 	}
 }
 
-// Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has the limits and customers of a majority, and the
-// trial ends. Until then, every plan is assumed to have customers. If the trial has ended in another way, there is no error.
-// Verdict is for use within this module.
+// Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has
+// the limits and customers of a majority, and the trial ends. Until then, every plan is assumed to
+// have customers. If the trial has ended in another way, there is no error. Verdict is for use
+// within this module.
 func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -116,7 +122,8 @@ func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 	return !hasMajority, t.reason
 }
 
-// NoteSender is called for each batch from a peer, with the limits that the peer enforces. It does not block, and is for use within this module.
+// NoteSender is called for each batch from a peer, with the limits that the peer enforces. It does
+// not block, and is for use within this module.
 func (a *Agreement) NoteSender(active crdt.Edition) {
 	switch order := active.Compare(a.InForce().Edition); {
 	case order < 0:
@@ -126,14 +133,16 @@ func (a *Agreement) NoteSender(active crdt.Edition) {
 	}
 }
 
-// askForLimits sends this node's limits if a peer enforces newer ones that it has not sent. That tells the peer that its file on trial is awaited.
+// askForLimits sends this node's limits if a peer enforces newer ones that it has not sent. That
+// tells the peer that its file on trial is awaited.
 func (a *Agreement) askForLimits() {
 	if ahead := a.ahead.Swap(nil); ahead != nil && ahead.Compare(a.Newest().Edition) > 0 {
 		a.changed.Store(true)
 	}
 }
 
-// heardInTrial handles a set of limits from a peer while this node's config file is on trial (see the type trial). Caller holds mu.
+// heardInTrial handles a set of limits from a peer while this node's config file is on trial (see
+// the type trial). Caller holds mu.
 func (a *Agreement) heardInTrial(set *crdt.Set) {
 	t := a.trial
 	if t == nil {
@@ -149,8 +158,9 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 	}
 }
 
-// compareFile compares the config file on trial with working, the last limits that are known to work. If a mistake in the file would replace one of their
-// values, it applies those limits. Otherwise the file's limits apply. Caller holds mu.
+// compareFile compares the config file on trial with working, the last limits that are known to
+// work. If a mistake in the file would replace one of their values, it applies those limits.
+// Otherwise the file's limits apply. Caller holds mu.
 func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.isRejected
@@ -187,20 +197,23 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	}
 }
 
-// hasFirstRelease reports whether a member runs the first release. That release sends limits with invalid values as if they worked, although it
-// enforces none of them.
+// hasFirstRelease reports whether a member runs the first release. That release sends limits with
+// invalid values as if they worked, although it enforces none of them.
 func (a *Agreement) hasFirstRelease() bool {
 	return a.VersionKnown != nil && !peerapi.AllSupport(a.View().Members, peerapi.ValidLimitsSince, peerapi.AssumeNewer(a.VersionKnown))
 }
 
-// isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values, so any file may replace them.
+// isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values,
+// so any file may replace them.
 func isBuiltIn(set *crdt.Set) bool {
 	builtIn, err := crdt.NewSet(0, 0, config.Default().Limits)
 	return err == nil && set.Edition == builtIn.Edition
 }
 
-// reloadedInTrial handles an accepted reload while the config file is on trial (see the type trial). If the new file has mistakes and was compared only
-// with the file on trial, or if that still awaits its Verdict, the trial continues with the new file. Otherwise the trial ends. Caller holds mu.
+// reloadedInTrial handles an accepted reload while the config file is on trial (see the type
+// trial). If the new file has mistakes and was compared only with the file on trial, or if that
+// still awaits its Verdict, the trial continues with the new file. Otherwise the trial ends. Caller
+// holds mu.
 func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
 	t := a.trial
 	if t == nil {
@@ -216,8 +229,9 @@ func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) 
 	}
 }
 
-// reviewTrial ends the trial of the config file (see the type trial) once the peers have had time to send their limits. elapsed is the number of
-// reviewEvery intervals since the last call. A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
+// reviewTrial ends the trial of the config file (see the type trial) once the peers have had time
+// to send their limits. elapsed is the number of reviewEvery intervals since the last call. A node
+// without peers stays in its trial, because its cluster may still find it. Caller holds mu.
 func (a *Agreement) reviewTrial(elapsed int) {
 	t := a.trial
 	if t == nil || t.awaitsCustomers || a.upgrade.withheld.Load() {
@@ -245,8 +259,9 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	}
 }
 
-// reviewWithoutMajority ends a trial that has had no Verdict, if the file removes no known plan and a peer lacks it. That lets an operator change the
-// limits during an outage. If no peer lacks the file, waiting for a majority costs nothing. Caller holds mu.
+// reviewWithoutMajority ends a trial that has had no Verdict, if the file removes no known plan and
+// a peer lacks it. That lets an operator change the limits during an outage. If no peer lacks the
+// file, waiting for a majority costs nothing. Caller holds mu.
 func (a *Agreement) reviewWithoutMajority(elapsed int) {
 	t := a.trial
 	if t.isRejected || !a.awaited.Load() || a.View().Phase != gossip.Synced {
@@ -258,7 +273,8 @@ func (a *Agreement) reviewWithoutMajority(elapsed int) {
 	}
 }
 
-// countPeers returns how many other members this node has heard from since it started, with their versions, and how many it has not.
+// countPeers returns how many other members this node has heard from since it started, with their
+// versions, and how many it has not.
 func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
 	for _, m := range v.Members {
 		switch {
@@ -272,7 +288,8 @@ func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
 	return heard, silent
 }
 
-// updateStandIn makes ForPeer return the last working limits, if there are any, instead of the config file that is on trial. Caller holds mu.
+// updateStandIn makes ForPeer return the last working limits, if there are any, instead of the
+// config file that is on trial. Caller holds mu.
 func (a *Agreement) updateStandIn() {
 	a.standIn.Store(&standIn{a.trial.working})
 	a.changed.Store(true)

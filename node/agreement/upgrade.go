@@ -14,18 +14,22 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// A set may need a gossip version (crdt.Set.NeedsVersion). An older node that receives it either cannot read it and stops being ready, or does not
-// enforce the limits with settings that it does not know. So:
+// A set may need a gossip version (crdt.Set.NeedsVersion). An older node that receives it either
+// cannot read it and stops being ready, or does not enforce the limits with settings that it does
+// not know. So:
 //
 //   - A set is never sent to a node that is too old for it.
-//   - A reload that would raise the version that the cluster's limits need is rejected until all members are known to have it.
-//   - A node that starts with a file that needs a version withholds it from all peers until it knows the members. If some are older, it applies
-//     the cluster's limits instead, and its file once they are upgraded or gone.
+//   - A reload that would raise the version that the cluster's limits need is rejected until all
+//     members are known to have it.
+//   - A node that starts with a file that needs a version withholds it from all peers until it
+//     knows the members. If some are older, it applies the cluster's limits instead, and its file
+//     once they are upgraded or gone.
 
 const (
 	reviewEvery = time.Second
-	// maxReviews is how many reviewEvery intervals a starting node waits for silent members to announce their version. A member that is down must not keep
-	// a restarted cluster from agreeing on its limits.
+	// maxReviews is how many reviewEvery intervals a starting node waits for silent members to
+	// announce their version. A member that is down must not keep a restarted cluster from agreeing
+	// on its limits.
 	maxReviews = 10
 )
 
@@ -40,8 +44,8 @@ type upgrade struct {
 
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
-	// Load the stand-in before the active set. A trial that ends changes the active set first and clears the stand-in afterwards, so the opposite order
-	// could send a file that was still on trial.
+	// Load the stand-in before the active set. A trial that ends changes the active set first and
+	// clears the stand-in afterwards, so the opposite order could send a file that was still on trial.
 	instead := a.standIn.Load()
 	set := a.Newest()
 	if instead != nil {
@@ -64,8 +68,8 @@ func (a *Agreement) versionInUse() int {
 	return a.InForce().NeedsVersion()
 }
 
-// withheldVersion returns the gossip version that a starting node waits for. It considers both the file and the active limits, which differ after a
-// rejected reload. Caller holds mu.
+// withheldVersion returns the gossip version that a starting node waits for. It considers both the
+// file and the active limits, which differ after a rejected reload. Caller holds mu.
 func (a *Agreement) withheldVersion() int {
 	return max(a.file.NeedsVersion(), a.InForce().NeedsVersion())
 }
@@ -89,8 +93,9 @@ func (a *Agreement) isUnknown(m gossip.Member) bool {
 	return a.VersionKnown != nil && !a.VersionKnown(m)
 }
 
-// awaitVersions waits up to two seconds for the members' versions to become known, if limits would raise the version in use. Otherwise a reload could
-// be rejected just because a node was joining, and reloads are not retried.
+// awaitVersions waits up to two seconds for the members' versions to become known, if limits would
+// raise the version in use. Otherwise a reload could be rejected just because a node was joining,
+// and reloads are not retried.
 func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	unknown := func(needs int) bool {
@@ -110,7 +115,8 @@ func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	}
 }
 
-// checkMembers rejects a file that needs a higher gossip version than the one in use, unless all members are known to support it. Caller holds mu.
+// checkMembers rejects a file that needs a higher gossip version than the one in use, unless all
+// members are known to support it. Caller holds mu.
 func (a *Agreement) checkMembers(file *crdt.Set) error {
 	if file.NeedsVersion() <= a.versionInUse() {
 		return nil
@@ -130,8 +136,8 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 		"older nodes cannot read these limits, which use newer settings or a long exempt list: %s, then reload", strings.Join(todo, " and "))}
 }
 
-// heard handles a set of limits from a peer. It does nothing unless this node is withholding its config file because some members may be too old for it.
-// Caller holds mu.
+// heard handles a set of limits from a peer. It does nothing unless this node is withholding its
+// config file because some members may be too old for it. Caller holds mu.
 func (a *Agreement) heard(set *crdt.Set) {
 	switch u := &a.upgrade; {
 	case !u.withheld.Load():
@@ -166,8 +172,8 @@ func (a *Agreement) reviewMembers() {
 	a.reviewTrial(1)
 }
 
-// decideOnFile publishes the withheld file if all members support it, applies the cluster's limits if some are older, and otherwise keeps waiting.
-// Caller holds mu.
+// decideOnFile publishes the withheld file if all members support it, applies the cluster's limits
+// if some are older, and otherwise keeps waiting. Caller holds mu.
 func (a *Agreement) decideOnFile() {
 	u, v := &a.upgrade, a.View()
 	switch older, silent := a.unfit(v, a.withheldVersion()); {
@@ -181,7 +187,8 @@ func (a *Agreement) decideOnFile() {
 	}
 }
 
-// publishFile stops withholding the config file from peers. The newer of the file and the cluster's limits then wins, as at any startup. Caller holds mu.
+// publishFile stops withholding the config file from peers. The newer of the file and the cluster's
+// limits then wins, as at any startup. Caller holds mu.
 func (a *Agreement) publishFile() {
 	if a.file.Newer(a.InForce()) {
 		if err := a.apply(a.file); err != nil {
@@ -191,7 +198,8 @@ func (a *Agreement) publishFile() {
 	a.stopWithholding()
 }
 
-// stopWithholding ends the state in which a starting node keeps its config file from peers that may be too old for it. Caller holds mu.
+// stopWithholding ends the state in which a starting node keeps its config file from peers that may
+// be too old for it. Caller holds mu.
 func (a *Agreement) stopWithholding() {
 	if u := &a.upgrade; u.withheld.Swap(false) {
 		u.cluster, u.reported = nil, ""

@@ -38,7 +38,8 @@ func start(file *crdt.Set, peer gossip.Member) *member {
 	return m
 }
 
-// setWith returns a set with the given number of exempt networks. With ten, the set needs the tagged wire format.
+// setWith returns a set with the given number of exempt networks. With ten, the set needs the
+// tagged wire format.
 func setWith(t *testing.T, version uint64, networks int) *crdt.Set {
 	t.Helper()
 	exempt := slices.Repeat([]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, networks)

@@ -13,12 +13,15 @@ type Ban struct {
 	Limit string `json:"limit"`
 	Key   string `json:"key"`
 
-	// State is "banned" for a limit with count_when, "locked" for any other limit, and "shadow" if the ban is not enforced.
+	// State is "banned" for a limit with count_when, "locked" for any other limit, and "shadow" if
+	// the ban is not enforced.
 	State string `json:"state"`
 
-	// Until is when the limit would tell a request to retry. It is nil in shadow mode, and if waiting does not help.
+	// Until is when the limit would tell a request to retry. It is nil in shadow mode, and if
+	// waiting does not help.
 	Until *time.Time `json:"until,omitempty"`
 
-	// LockoutPending means that Until includes a lockout that the key's next request would start. Without a request, the ban ends sooner.
+	// LockoutPending means that Until includes a lockout that the key's next request would start.
+	// Without a request, the ban ends sooner.
 	LockoutPending bool `json:"lockout_pending,omitempty"`
 }

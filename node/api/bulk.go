@@ -8,7 +8,8 @@ type UsagePage struct {
 	Usage []Used   `json:"usage"`
 	Next  string   `json:"next,omitempty"` // ask the same node for ?from=NEXT to continue; "": this is the last page
 
-	// StrictUnavailable is set if the limit needs a leader and this node cannot reach one. It gives the reason. The usage may then be out of date.
+	// StrictUnavailable is set if the limit needs a leader and this node cannot reach one. It gives
+	// the reason. The usage may then be out of date.
 	StrictUnavailable string `json:"strict_unavailable,omitempty"`
 }
 

@@ -1,9 +1,11 @@
 package api
 
-// Code identifies an error to programs, whatever its wording. It is the field "code" of every error response of a node. Older nodes send none.
+// Code identifies an error to programs, whatever its wording. It is the field "code" of every error
+// response of a node. Older nodes send none.
 type Code string
 
-// Every code except CodeOther guarantees that the request changed nothing. Later versions may add codes: treat those like CodeOther.
+// Every code except CodeOther guarantees that the request changed nothing. Later versions may add
+// codes: treat those like CodeOther.
 const (
 	CodeNotApplied         Code = "not_applied"         // the request changed nothing
 	CodeLoading            Code = "loading"             // the node is still loading its data

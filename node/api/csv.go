@@ -8,13 +8,15 @@ import (
 
 const (
 	formulaSigns = "=+-@＝＋－＠"
-	// cellBreaks lists the characters at which a spreadsheet may end a cell in the middle of a text. Quotes do not prevent that: a spreadsheet that splits
-	// at semicolons or tabs does not recognize a quote that follows a comma.
+	// cellBreaks lists the characters at which a spreadsheet may end a cell in the middle of a
+	// text. Quotes do not prevent that: a spreadsheet that splits at semicolons or tabs does not
+	// recognize a quote that follows a comma.
 	cellBreaks = ";\t\r\n"
 )
 
-// EscapeCell returns a text as a cell of CSV that a spreadsheet does not evaluate, whether it splits rows at commas, semicolons or tabs. It puts
-// an apostrophe before a text that would be a formula, or that has surrounding white space, which an import would trim. It also puts one after
+// EscapeCell returns a text as a cell of CSV that a spreadsheet does not evaluate, whether it
+// splits rows at commas, semicolons or tabs. It puts an apostrophe before a text that would be a
+// formula, or that has surrounding white space, which an import would trim. It also puts one after
 // each semicolon, tab or line break that a formula follows.
 func EscapeCell(text string) string {
 	cell := replaceInnerFormulas(text, func(rest string) string { return "'" + rest })
@@ -38,8 +40,9 @@ func needsEscape(text string) bool {
 	return isFormula(text) || strings.TrimSpace(text) != text
 }
 
-// isFormula reports whether a spreadsheet may evaluate text as a formula. It skips the leading characters that a spreadsheet may drop. It also skips
-// apostrophes, so that escaping does not change the result.
+// isFormula reports whether a spreadsheet may evaluate text as a formula. It skips the leading
+// characters that a spreadsheet may drop. It also skips apostrophes, so that escaping does not
+// change the result.
 func isFormula(text string) bool {
 	text = strings.TrimLeftFunc(text, func(r rune) bool {
 		isQuote := r == '\'' || r == '"'
@@ -50,7 +53,8 @@ func isFormula(text string) bool {
 	return strings.ContainsRune(formulaSigns, first)
 }
 
-// replaceInnerFormulas splits a text after each of cellBreaks, and replaces the pieces after the first that are formulas.
+// replaceInnerFormulas splits a text after each of cellBreaks, and replaces the pieces after the
+// first that are formulas.
 func replaceInnerFormulas(text string, replace func(string) string) string {
 	end := strings.IndexAny(text, cellBreaks) + 1
 	if end == 0 {

@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// ReasonNoKey appears only in the denial log. It means that the request had no usable key for a limit. Such a request gets 400, unless the limit is in
-// shadow mode.
+// ReasonNoKey appears only in the denial log. It means that the request had no usable key for a
+// limit. Such a request gets 400, unless the limit is in shadow mode.
 const ReasonNoKey Reason = "no_key"
 
 // Denials is the response of GET /v1/denials.
@@ -12,8 +12,8 @@ type Denials struct {
 	Dropped uint64   `json:"dropped"` // denials whose rows were replaced for lack of room
 	Missing []string `json:"missing"` // members whose denials are not included
 
-	// Since is the time from which the members that responded have a record of every denial. It is at most an hour ago, and nil if one of them runs a
-	// release that does not report it.
+	// Since is the time from which the members that responded have a record of every denial. It is
+	// at most an hour ago, and nil if one of them runs a release that does not report it.
 	Since *time.Time `json:"since,omitempty"`
 }
 
@@ -31,7 +31,8 @@ type Denial struct {
 	Request *DeniedRequest `json:"request,omitempty"` // a recent denied request; nil if the caller did not describe it
 }
 
-// DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if it is unknown.
+// DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if
+// it is unknown.
 type DeniedRequest struct {
 	Method string `json:"method"`
 	Host   string `json:"host"`

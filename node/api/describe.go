@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/param"
 )
 
-// A take may describe the HTTP request that it is for, so that the node can evaluate conditions and find keys. The client sends only the
-// attributes that the node has asked for:
+// A take may describe the HTTP request that it is for, so that the node can evaluate conditions and
+// find keys. The client sends only the attributes that the node has asked for:
 //
 //	→ X-RateLimit-Request: keys=auto&peer=203.0.113.7
 //	← 428, X-RateLimit-Needs: header.x-user-id, method, path
@@ -22,8 +22,8 @@ const (
 	HeaderRequest = "X-RateLimit-Request" // the description, form-encoded
 	HeaderNeeds   = "X-RateLimit-Needs"   // the response header that lists all attributes that the limits need, separated by commas
 
-	// MaxDescription is the length of HeaderRequest, in bytes, that nodes of every release and common proxies accept. Current nodes accept
-	// 28,000 bytes, to make room for a large JWT.
+	// MaxDescription is the length of HeaderRequest, in bytes, that nodes of every release and
+	// common proxies accept. Current nodes accept 28,000 bytes, to make room for a large JWT.
 	MaxDescription = 8000
 )
 
@@ -38,17 +38,21 @@ const (
 	AttrQuery  = "query."  // followed by a name
 	AttrCookie = "cookie." // followed by a name
 
-	// These attributes describe the request as the application's framework sees it. A node never asks for them.
+	// These attributes describe the request as the application's framework sees it. A node never
+	// asks for them.
 	AttrClient  = "client"   // the client's IP address, if the application has proxy settings of its own
 	AttrAppHost = "app_host" // the host, if it differs from AttrHost
 	AttrAppPath = "app_path" // a path that a router sees, if it differs from AttrPath; may be repeated
 
-	// AttrRaw is a prefix for an attribute that starts with AttrQuery or AttrCookie. The value holds the undecoded name=value pairs that an application
-	// may read as that parameter. It is truncated to 1024 bytes, and omitted if the pairs have no unusual spelling. A node never asks for it.
+	// AttrRaw is a prefix for an attribute that starts with AttrQuery or AttrCookie. The value
+	// holds the undecoded name=value pairs that an application may read as that parameter. It is
+	// truncated to 1024 bytes, and omitted if the pairs have no unusual spelling. A node never asks
+	// for it.
 	AttrRaw = "raw_"
 )
 
-// Describe returns the value of HeaderRequest for a request, with the peer's address and the named attributes. autoKeys sets AttrKeys.
+// Describe returns the value of HeaderRequest for a request, with the peer's address and the named
+// attributes. autoKeys sets AttrKeys.
 func Describe(r *http.Request, attributes []string, autoKeys bool) string {
 	form := url.Values{AttrPeer: {""}}
 	if peer, ok := forwarded.Peer(r); ok {
@@ -103,7 +107,8 @@ func rawOf(r *http.Request, attribute string) (raw string, unusual bool) {
 	return "", false
 }
 
-// Target returns the path and query of a request as its client sent them, before any handler rewrote the URL.
+// Target returns the path and query of a request as its client sent them, before any handler
+// rewrote the URL.
 func Target(r *http.Request) string {
 	if r.RequestURI != "" || r.URL == nil {
 		return r.RequestURI
@@ -113,8 +118,9 @@ func Target(r *http.Request) string {
 
 // AppendQueryValues appends the decoded values of a query parameter in a request target.
 //
-// Applications differ in how they parse a query, and a client must not be able to show one value to the limiter and another to the
-// application. So ; and # also end a value, and the name in another letter case counts as a repetition.
+// Applications differ in how they parse a query, and a client must not be able to show one value to
+// the limiter and another to the application. So ; and # also end a value, and the name in another
+// letter case counts as a repetition.
 func AppendQueryValues(values []string, target, name string) []string {
 	_, query, _ := strings.Cut(target, "?")
 	start, exact := len(values), false
@@ -136,8 +142,8 @@ func AppendQueryValues(values []string, target, name string) []string {
 	return values
 }
 
-// AppendCookieValues appends the values of a cookie in the given Cookie headers. It removes quotes and percent-encoding, as most frameworks
-// do, so that all spellings of a session have one key.
+// AppendCookieValues appends the values of a cookie in the given Cookie headers. It removes quotes
+// and percent-encoding, as most frameworks do, so that all spellings of a session have one key.
 func AppendCookieValues(values, headers []string, name string) []string {
 	for _, header := range headers {
 		for pair := range strings.SplitSeq(header, ";") {
@@ -156,7 +162,8 @@ func AppendCookieValues(values, headers []string, name string) []string {
 
 func unescapeForm(text string) string { return Unescape(strings.ReplaceAll(text, "+", " ")) }
 
-// Unescape decodes percent-encoding. Unlike net/url, it keeps a malformed escape as it is and decodes the others.
+// Unescape decodes percent-encoding. Unlike net/url, it keeps a malformed escape as it is and
+// decodes the others.
 func Unescape(text string) string {
 	if !strings.Contains(text, "%") {
 		return text

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Lines is a list of one-line messages, joined by newlines. In JSON it is an array of strings. Unlike a slice, it keeps a struct comparable.
+// Lines is a list of one-line messages, joined by newlines. In JSON it is an array of strings.
+// Unlike a slice, it keeps a struct comparable.
 type Lines string
 
 // LinesOf joins messages.

@@ -52,7 +52,8 @@ func TestOneKeyForAllCallers(t *testing.T) {
 	}
 }
 
-// Stored must be idempotent, because stored keys pass through it again at each restart. It must also never keep a plain API key.
+// Stored must be idempotent, because stored keys pass through it again at each restart. It must
+// also never keep a plain API key.
 func FuzzStored(f *testing.F) {
 	f.Add("acme|sk-1", "sk-1")
 	f.Add("2001:db8::1|%7C%25", "2001:db8::/64")

@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// Plan is a named set of capacities and refill rates that replace the defaults of limits for the customers who have the plan.
+// Plan is a named set of capacities and refill rates that replace the defaults of limits for the
+// customers who have the plan.
 type Plan struct {
 	Name   string       `json:"name"`
 	Limits []PlanNumber `json:"limits"`
@@ -114,8 +115,9 @@ type Used struct {
 	Blocked      bool    `json:"blocked,omitempty"`
 	Next         *Next   `json:"next,omitempty"` // nil for the previous window, and in an export
 
-	// Applies is "never" if the limit's conditions or exemptions exclude the customer, "sometimes" if that depends on the request, and otherwise "".
-	// Only GET /v1/usage sets it. Next describes a request to which the limit's conditions apply.
+	// Applies is "never" if the limit's conditions or exemptions exclude the customer, "sometimes"
+	// if that depends on the request, and otherwise "". Only GET /v1/usage sets it. Next describes
+	// a request to which the limit's conditions apply.
 	Applies string `json:"applies,omitempty"`
 
 	LockoutStep   int   `json:"lockout_step,omitempty"`    // the position of the last lockout in the limit's list of lockouts, counted from 1

@@ -35,7 +35,8 @@ type Reported struct {
 	LoweredBy int64 `json:"lowered_by"` // in tokens; 0 if the bucket held no more than the reported number
 }
 
-// QueueState says that a wait was denied because of the queue, before its time was up. The request may be repeated.
+// QueueState says that a wait was denied because of the queue, before its time was up. The request
+// may be repeated.
 type QueueState string
 
 // The values of QueueState.

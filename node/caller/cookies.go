@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/match"
 )
 
-// A browser sends a cookie several times if it was set for several domains or paths. Applications differ in which value they read, so the request is
-// counted under each value.
+// A browser sends a cookie several times if it was set for several domains or paths. Applications
+// differ in which value they read, so the request is counted under each value.
 const (
 	maxCookieValues = 4
 	maxKeys         = 8 // combinations of values, for a limit that is keyed by several cookies
@@ -20,7 +20,8 @@ const (
 
 var errSeveralValues = errors.New("a cookie has several values")
 
-// distinctCookies returns the values of a cookie in sorted order, without empty and repeated ones. The result may use the memory of the slice room.
+// distinctCookies returns the values of a cookie in sorted order, without empty and repeated ones.
+// The result may use the memory of the slice room.
 func (r *Request) distinctCookies(room []string, name string) []string {
 	values := r.cookie(room, name)
 	if len(values) < 2 {
@@ -31,7 +32,8 @@ func (r *Request) distinctCookies(room []string, name string) []string {
 	return slices.Compact(values)
 }
 
-// severalKeys returns a *key.SeveralError with each combination of the parts' values, or else the reason to reject the request.
+// severalKeys returns a *key.SeveralError with each combination of the parts' values, or else the
+// reason to reject the request.
 func (r *Request) severalKeys(parts []key.Part, trusts func(netip.Addr) bool) error {
 	several := &key.SeveralError{Values: [][]string{nil}}
 	for i := range parts {
@@ -57,8 +59,9 @@ func (r *Request) severalKeys(parts []key.Part, trusts func(netip.Addr) bool) er
 	return several
 }
 
-// irregularCookie returns a value that an application may read for the cookie from an irregular spelling, such as SID=x or sid[]=x, or nil. Such a
-// spelling can match a limit's condition, so it must also yield a key.
+// irregularCookie returns a value that an application may read for the cookie from an irregular
+// spelling, such as SID=x or sid[]=x, or nil. Such a spelling can match a limit's condition, so it
+// must also yield a key.
 func (r *Request) irregularCookie(name string) []string {
 	headers, described := r.Attribute(api.AttrRaw + api.AttrCookie + name)
 	if !described {

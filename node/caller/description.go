@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// description is a parsed value of api.HeaderRequest. It is equivalent to url.Values, but stores ordinary input in reusable slices instead of a map.
+// description is a parsed value of api.HeaderRequest. It is equivalent to url.Values, but stores
+// ordinary input in reusable slices instead of a map.
 type description struct {
 	names, values []string   // one element per pair; pairs with the same name are adjacent
 	unusual       url.Values // if not nil, replaces names and values; set for input that parseOrdinary rejects
 }
 
-// maxPairs is the largest number of pairs that is searched linearly. A longer description is stored in a map.
+// maxPairs is the largest number of pairs that is searched linearly. A longer description is stored
+// in a map.
 const maxPairs = 24
 
 // parse replaces the contents of d with the pairs in text. It accepts the same input as url.ParseQuery.
@@ -27,7 +29,8 @@ func (d *description) parse(text string) (err error) {
 	return err
 }
 
-// parseOrdinary parses text in one pass, with one allocation for all decoded values. It returns false if text needs url.ParseQuery instead.
+// parseOrdinary parses text in one pass, with one allocation for all decoded values. It returns
+// false if text needs url.ParseQuery instead.
 func (d *description) parseOrdinary(text string) bool {
 	var decoded strings.Builder
 	for text != "" {

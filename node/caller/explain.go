@@ -33,8 +33,9 @@ type Explanation struct {
 	Then []string `json:"then,omitempty"` // the quotas that are spent after this one, in order
 }
 
-// Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name selects all limits. It runs
-// without a node, so it ignores usage, plans and blocks. It contacts the JWT issuer only if it needs the issuer's keys to verify a token.
+// Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check
+// would. An empty name selects all limits. It runs without a node, so it ignores usage, plans and
+// blocks. It contacts the JWT issuer only if it needs the issuer's keys to verify a token.
 func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) {
 	set, err := crdt.NewSet(0, cfg.LimitsVersion, cfg.Limits)
 	if err != nil {
@@ -91,8 +92,8 @@ func explainCount(rule *match.Rule, c *crdt.CountWhen, subject *match.Request) s
 	return verdict + ": the limit counts " + match.CountsInWords(rule, c)
 }
 
-// explainToken describes the result of verifying the request's JWT. If a missing signing key may be the cause of a failure, it fetches the issuer's
-// keys and verifies the token again.
+// explainToken describes the result of verifying the request's JWT. If a missing signing key may be
+// the cause of a failure, it fetches the issuer's keys and verifies the token again.
 func (r *Request) explainToken() string {
 	if result := r.token().Result; result != jwt.UnknownKey && result != jwt.BadSignature {
 		return r.token().String()

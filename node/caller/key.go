@@ -1,4 +1,5 @@
-// Package caller identifies the sender of an HTTP request. It extracts the key that a limit counts by, and the client's address behind proxies.
+// Package caller identifies the sender of an HTTP request. It extracts the key that a limit counts
+// by, and the client's address behind proxies.
 package caller
 
 import (
@@ -52,27 +53,30 @@ func ParseSpec(text string) Spec {
 // Needs returns the attributes of api.Describe that the key is made of. The result must not be changed.
 func (k *Spec) Needs() []string { return k.needs }
 
-// Append is like AppendOf, but r is a proxy's check request, and the key is that of the original request; see Forwarded.
+// Append is like AppendOf, but r is a proxy's check request, and the key is that of the original
+// request; see Forwarded.
 func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
 	request := Forwarded(r)
 	return k.AppendOf(b, &request, trusted)
 }
 
-// AppendOf appends r's key to b. An error names what is missing from the request or the limit, and never quotes a value from the request.
+// AppendOf appends r's key to b. An error names what is missing from the request or the limit, and
+// never quotes a value from the request.
 func (k *Spec) AppendOf(b []byte, r *Request, trusted Proxies) ([]byte, error) {
 	scratch := key.Buffer(b[len(b):])
 	found, err := k.keyOf(r, trusted, &scratch)
 	return append(b, found.Bucket...), err
 }
 
-// Parts is like PartsOf, but r is a proxy's check request, and the parts are those of the original request; see Forwarded.
+// Parts is like PartsOf, but r is a proxy's check request, and the parts are those of the original
+// request; see Forwarded.
 func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
 	request := Forwarded(r)
 	return k.PartsOf(&request, trusted)
 }
 
-// PartsOf returns the values that AppendOf joins into a key, before they are escaped, or hashed because of their length. The result is empty if the
-// spec has no key source or an unsupported one.
+// PartsOf returns the values that AppendOf joins into a key, before they are escaped, or hashed
+// because of their length. The result is empty if the spec has no key source or an unsupported one.
 func (k *Spec) PartsOf(r *Request, trusted Proxies) ([]string, error) {
 	if parts := key.Parts(k.parsed()); slices.ContainsFunc(parts, func(p key.Part) bool { return p.Source == key.None || p.Unsupported }) {
 		return []string{}, nil
@@ -102,8 +106,9 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 	return found, nil
 }
 
-// Extract appends r's value for each part of a key, without normalizing it, to the slice room. It is for use within this module; other programs use Spec.
-// If a repeated cookie gives r several keys, they are in the error, which is a *key.SeveralError.
+// Extract appends r's value for each part of a key, without normalizing it, to the slice room. It
+// is for use within this module; other programs use Spec. If a repeated cookie gives r several
+// keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
 	trusts := func(a netip.Addr) bool { return r.merged.Contains(a) || trusted.Trust(a) }
 	return r.extract(spec, trusts, room, buf)
@@ -158,8 +163,8 @@ func (r *Request) value(p *key.Part, trusts func(netip.Addr) bool, buf *key.Buff
 	return r.named(p)
 }
 
-// servedHost returns the host that the application serves. A framework that trusts its proxy may take it from X-Forwarded-Host, and a client
-// could then get new buckets by changing the Host header.
+// servedHost returns the host that the application serves. A framework that trusts its proxy may
+// take it from X-Forwarded-Host, and a client could then get new buckets by changing the Host header.
 func (r *Request) servedHost() (string, error) {
 	switch host := cmp.Or(r.AppHost(), r.Host()); {
 	case host != "":
@@ -170,8 +175,9 @@ func (r *Request) servedHost() (string, error) {
 	return "", api.Refuse("the limit is keyed by the host of the request, which is missing or repeated")
 }
 
-// named returns the single value of a header, a query parameter or a cookie. A repeated header or parameter is an error, because a client could otherwise
-// be limited by one value while the application reads the other.
+// named returns the single value of a header, a query parameter or a cookie. A repeated header or
+// parameter is an error, because a client could otherwise be limited by one value while the
+// application reads the other.
 func (r *Request) named(p *key.Part) (_ string, err error) {
 	var room [2]string
 	var values []string
@@ -201,8 +207,8 @@ func (r *Request) named(p *key.Part) (_ string, err error) {
 	return values[0], nil
 }
 
-// Single returns the value of a header, or "" if it is missing. A repeated header is an error, because a client could otherwise be limited by one
-// value while the application reads the other.
+// Single returns the value of a header, or "" if it is missing. A repeated header is an error,
+// because a client could otherwise be limited by one value while the application reads the other.
 func Single(r *http.Request, header string) (string, error) {
 	switch values := r.Header[header]; len(values) {
 	case 0:
@@ -214,8 +220,9 @@ func Single(r *http.Request, header string) (string, error) {
 	}
 }
 
-// fromProxy returns an attribute of the original request, which a proxy sends in header a or header b. A proxy sets one of the two, and passes the
-// other through from the client, so it is an error if they differ.
+// fromProxy returns an attribute of the original request, which a proxy sends in header a or header
+// b. A proxy sets one of the two, and passes the other through from the client, so it is an error
+// if they differ.
 func fromProxy(r *http.Request, a, b string) (string, error) {
 	one, err := Single(r, a)
 	if err != nil {
@@ -233,7 +240,8 @@ func fromProxy(r *http.Request, a, b string) (string, error) {
 	return cmp.Or(one, other), nil
 }
 
-// Method returns a common HTTP method unchanged, and "other" for anything else, so that clients cannot create arbitrary keys and metric labels.
+// Method returns a common HTTP method unchanged, and "other" for anything else, so that clients
+// cannot create arbitrary keys and metric labels.
 func Method(method string) string {
 	switch method {
 	case "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS":

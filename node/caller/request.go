@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
-// Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
-// Direct or Described.
+// Request is the HTTP request that is being limited, as far as the node can see it. Keys and
+// conditions both read it. Make it with Forwarded, Direct or Described.
 type Request struct {
 	http      *http.Request // nil for a request made by Described
 	forwarded bool
@@ -29,11 +29,12 @@ type Request struct {
 	isVerified bool
 }
 
-// Forwarded returns the original request that a proxy's check request r is about. It shares the headers of r, and takes its method, host and URI from
-// X-Forwarded-* or X-Original-* headers.
+// Forwarded returns the original request that a proxy's check request r is about. It shares the
+// headers of r, and takes its method, host and URI from X-Forwarded-* or X-Original-* headers.
 func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
 
-// ForwardedWithToken is like Forwarded, for a check whose Authorization header holds the API token. The client's JWT is then in X-Client-Authorization.
+// ForwardedWithToken is like Forwarded, for a check whose Authorization header holds the API token.
+// The client's JWT is then in X-Client-Authorization.
 func ForwardedWithToken(r *http.Request) Request {
 	return Request{http: r, forwarded: true, withToken: true}
 }
@@ -41,12 +42,14 @@ func ForwardedWithToken(r *http.Request) Request {
 // Direct returns a request that this process is serving.
 func Direct(r *http.Request) Request { return DirectBehind(r, nil) }
 
-// DirectBehind is like Direct, for an application with its own list of trusted proxies. A non-nil list replaces that of the node.
+// DirectBehind is like Direct, for an application with its own list of trusted proxies. A non-nil
+// list replaces that of the node.
 func DirectBehind(r *http.Request, trusted []netip.Prefix) Request {
 	return Request{http: r, client: forwarded.Client(r, trusted)}
 }
 
-// Described returns the request that a value of api.HeaderRequest describes. Unknown attributes are ignored.
+// Described returns the request that a value of api.HeaderRequest describes. Unknown attributes are
+// ignored.
 func Described(description string) (r Request, err error) {
 	if err := r.SetDescription(description); err != nil {
 		return Request{}, err
@@ -54,7 +57,8 @@ func Described(description string) (r Request, err error) {
 	return r, nil
 }
 
-// SetDescription is like Described, but reuses the memory of r. It invalidates copies of r, and the slices that r has returned.
+// SetDescription is like Described, but reuses the memory of r. It invalidates copies of r, and the
+// slices that r has returned.
 func (r *Request) SetDescription(description string) error {
 	if len(description) > forwarded.MaxDescribed {
 		return &api.Refusal{
@@ -75,8 +79,10 @@ func (r *Request) SetDescription(description string) error {
 // Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
 func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.all(attribute) != nil }
 
-// Attribute returns the values of an attribute of api.Describe, and whether r was made from a description (see Described). The values must not be changed.
-// For a proxy's check, it returns values only if the proxy's headers disagree about the method, the host or the path: it then returns all candidates.
+// Attribute returns the values of an attribute of api.Describe, and whether r was made from a
+// description (see Described). The values must not be changed. For a proxy's check, it returns
+// values only if the proxy's headers disagree about the method, the host or the path: it then
+// returns all candidates.
 func (r *Request) Attribute(name string) (values []string, described bool) {
 	switch {
 	case !r.forwarded:
@@ -93,7 +99,8 @@ func (r *Request) Attribute(name string) (values []string, described bool) {
 // AutoKeys reports whether the description leaves the choice of keys to the node.
 func (r *Request) AutoKeys() bool { return r.form.first(api.AttrKeys) == "auto" }
 
-// AppPaths returns the other paths under which the application's routers see the request, such as without the prefix of a mounted router.
+// AppPaths returns the other paths under which the application's routers see the request, such as
+// without the prefix of a mounted router.
 func (r *Request) AppPaths() []string {
 	if r.http == nil || r.forwarded {
 		return r.form.all(api.AttrAppPath)
@@ -104,7 +111,8 @@ func (r *Request) AppPaths() []string {
 	return nil
 }
 
-// AppHost returns the host that the application's framework reports if it differs from Host, and otherwise "".
+// AppHost returns the host that the application's framework reports if it differs from Host, and
+// otherwise "".
 func (r *Request) AppHost() string { return r.form.first(api.AttrAppHost) }
 
 // Method returns the method, or "" if it is unknown or ambiguous.
@@ -140,7 +148,8 @@ func (r *Request) Target() string {
 	return agreed(r.form.all(api.AttrPath), nil)
 }
 
-// Header returns the values of a header, given its canonical name. known is false if a description does not mention it.
+// Header returns the values of a header, given its canonical name. known is false if a description
+// does not mention it.
 func (r *Request) Header(name string) (values []string, known bool) {
 	if r.http != nil {
 		return r.http.Header[name], true
@@ -156,7 +165,8 @@ func (r *Request) Header(name string) (values []string, known bool) {
 	return values, values != nil
 }
 
-// Headers that carry the original method and URI. A proxy sets one header of each pair, and passes the other through if the client sent it.
+// Headers that carry the original method and URI. A proxy sets one header of each pair, and passes
+// the other through if the client sent it.
 const (
 	originalMethod, forwardedMethod = "X-Original-Method", "X-Forwarded-Method"
 	originalURI, forwardedURI       = "X-Original-Uri", "X-Forwarded-Uri"
@@ -175,8 +185,8 @@ func agreed(a, b []string) string {
 	return ""
 }
 
-// The required method returns the parameter value, which is the request's method or target, or an error if that is empty. The parameters a and b name the
-// headers in which a proxy sends the value.
+// The required method returns the parameter value, which is the request's method or target, or an
+// error if that is empty. The parameters a and b name the headers in which a proxy sends the value.
 func (r *Request) required(value, a, b string) (string, error) {
 	switch {
 	case value != "":

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
-// Subject returns the view of r that conditions evaluate, and enables keys that come from JWT claims. tokens is a *jwt.Verifier, or nil. Subject is
-// for use within this module.
+// Subject returns the view of r that conditions evaluate, and enables keys that come from JWT
+// claims. tokens is a *jwt.Verifier, or nil. Subject is for use within this module.
 func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
 	r.trusted, r.merged = trusted, nil
 	r.isVerified = false
@@ -19,7 +19,8 @@ func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
 	return subject{r}
 }
 
-// subject wraps a Request to add the methods that package match needs, without adding them to the public API.
+// subject wraps a Request to add the methods that package match needs, without adding them to the
+// public API.
 type subject struct{ *Request }
 
 var _ interface {
@@ -30,8 +31,8 @@ var _ interface {
 	match.Rewritten
 } = subject{}
 
-// TrustAlso implements netset.Truster. A node passes its proxies this way, because a list in any order would have to be searched from end to end.
-// They also apply to Extract.
+// TrustAlso implements netset.Truster. A node passes its proxies this way, because a list in any
+// order would have to be searched from end to end. They also apply to Extract.
 func (s subject) TrustAlso(proxies netset.Set) { s.merged = proxies }
 
 // Client implements match.Client.
@@ -79,7 +80,8 @@ func (s subject) CountedPath() string {
 	return forwarded.CountedPath(s.http)
 }
 
-// token returns the request's JWT. The result is cached, so the token is verified once even if several limits read it.
+// token returns the request's JWT. The result is cached, so the token is verified once even if
+// several limits read it.
 func (r *Request) token() jwt.Token {
 	if r.isVerified {
 		return r.verified
@@ -94,7 +96,8 @@ func (r *Request) token() jwt.Token {
 	case carrier.Header == "Authorization" && r.withToken:
 		values, ok = r.Header(forwarded.ClientAuthorization)
 	case carrier.Header == forwarded.ClientAuthorization && !r.withToken:
-		// Nothing has displaced Authorization, so a client could have written the copy. It must not hide a valid token.
+		// Nothing has displaced Authorization, so a client could have written the copy. It must not
+		// hide a valid token.
 		if values, ok = r.Header("Authorization"); ok {
 			r.verified = r.tokens.Verify(values, r.clientAddress)
 		}

@@ -13,7 +13,8 @@ const (
 	closeWithin   = 5 * time.Second
 )
 
-// backlog retries refunds and settlements in the background, after their callers have returned. It runs one goroutine while it has jobs.
+// backlog retries refunds and settlements in the background, after their callers have returned. It
+// runs one goroutine while it has jobs.
 type backlog struct {
 	logger *slog.Logger
 

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// decideWithin makes a call every 100 ms for ten seconds, and counts the outcomes other than a decision.
+// decideWithin makes a call every 100 ms for ten seconds, and counts the outcomes other than a
+// decision.
 func decideWithin(c *client.Client, deadline time.Duration) (missed, degraded int) {
 	for range 100 {
 		ctx, cancel := context.WithTimeout(context.Background(), deadline)

@@ -20,19 +20,22 @@ type Request struct {
 	Cost    int64             // tokens to take; 0 means 1
 	Amounts map[string]int64  // for limits with counts, such as tokens
 
-	// Capacity and RefillRate size the bucket of a limit with sized_by: caller. If neither is set, the configured maximum applies.
+	// Capacity and RefillRate size the bucket of a limit with sized_by: caller. If neither is set,
+	// the configured maximum applies.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
 
-	// IdempotencyKey makes your own retries of a request count once. It has up to 255 printable ASCII characters. Without it, the client generates
-	// a key for its retries of charges and of strict limits.
+	// IdempotencyKey makes your own retries of a request count once. It has up to 255 printable
+	// ASCII characters. Without it, the client generates a key for its retries of charges and of
+	// strict limits.
 	IdempotencyKey string
 
-	// Queue makes Wait and WithReservation wait for their turn in the cluster's queue. Decide ignores it, and bypasses the queue.
+	// Queue makes Wait and WithReservation wait for their turn in the cluster's queue. Decide
+	// ignores it, and bypasses the queue.
 	Queue *api.Queue
 
-	// MaxWait bounds how long Wait and WithReservation wait, in addition to the deadline of their context. 0 sets no bound, but
-	// WithReservation then waits only if Queue is set.
+	// MaxWait bounds how long Wait and WithReservation wait, in addition to the deadline of their
+	// context. 0 sets no bound, but WithReservation then waits only if Queue is set.
 	MaxWait time.Duration
 }
 
@@ -67,7 +70,8 @@ func (r Request) path(endpoint string) (string, error) {
 	return "/v1/" + endpoint + "/" + url.PathEscape(r.Limit) + "/" + url.PathEscape(string(api.AppendKey(nil, r.Key))) + "?" + params.Encode(), nil
 }
 
-// Decision says whether a request may proceed. For a denial, Reason gives the cause, unless the decision is Degraded.
+// Decision says whether a request may proceed. For a denial, Reason gives the cause, unless the
+// decision is Degraded.
 type Decision struct {
 	Result
 
@@ -75,12 +79,14 @@ type Decision struct {
 	Outage   error `json:"-"` // the error that made the decision Degraded
 }
 
-// never is the value of RetryAfterMS for a request that will not be allowed however long the caller waits.
+// never is the value of RetryAfterMS for a request that will not be allowed however long the caller
+// waits.
 const never = math.MaxInt32
 
-// Decide takes tokens for a request. Denials, including a block and a cost above the capacity, are returned as a Decision and not as an error. So are
-// outages. The error is a *CallError for an invalid request, such as a wrong token or an unknown limit, or wraps the error of ctx. Do not fail open
-// on an error.
+// Decide takes tokens for a request. Denials, including a block and a cost above the capacity, are
+// returned as a Decision and not as an error. So are outages. The error is a *CallError for an
+// invalid request, such as a wrong token or an unknown limit, or wraps the error of ctx. Do not
+// fail open on an error.
 func (c *Client) Decide(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -117,7 +123,8 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 	return d, nil
 }
 
-// Usage reads the bucket of a limit, or of each limit of a group, without consuming tokens. It ignores Cost and Amounts.
+// Usage reads the bucket of a limit, or of each limit of a group, without consuming tokens. It
+// ignores Cost and Amounts.
 func (c *Client) Usage(ctx context.Context, r Request) ([]api.Bucket, error) {
 	r.Cost, r.Amounts = 0, nil
 	path, err := r.path("buckets")

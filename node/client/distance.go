@@ -28,8 +28,8 @@ func (c *Client) timeoutFor(n *node, call call, timeout time.Duration) time.Dura
 	return max(timeout, min(3*n.roundTrip, farTimeout))
 }
 
-// noteResponse records the time from sending a call to its response. Only a check and the first response raise
-// the round trip, because a call may have been held.
+// noteResponse records the time from sending a call to its response. Only a check and the first
+// response raise the round trip, because a call may have been held.
 func (n *node) noteResponse(call call, elapsed time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,7 +51,8 @@ func (n *node) measuredRoundTrip() time.Duration {
 	return n.roundTrip
 }
 
-// noteConnect records a TCP handshake. net/http completes it even if its call has timed out, so the next call allows for the distance.
+// noteConnect records a TCP handshake. net/http completes it even if its call has timed out, so the
+// next call allows for the distance.
 func (c *Client) noteConnect(n *node, elapsed time.Duration) {
 	if elapsed < c.cfg.Timeout {
 		return
@@ -61,7 +62,8 @@ func (c *Client) noteConnect(n *node, elapsed time.Duration) {
 	n.roundTrip = elapsed
 }
 
-// steps observes how one request gets its connection. A Transport may report that from other goroutines, or not at all.
+// steps observes how one request gets its connection. A Transport may report that from other
+// goroutines, or not at all.
 type steps struct {
 	onConnect  func(elapsed time.Duration)
 	began      time.Time

@@ -17,7 +17,8 @@ import (
 
 const never = time.Hour
 
-// overDistance returns a client whose requests each make a TLS connection, with the round trip that is given for their host.
+// overDistance returns a client whose requests each make a TLS connection, with the round trip that
+// is given for their host.
 func overDistance(t *testing.T, timeout time.Duration, roundTrip func(*http.Request) time.Duration, nodes ...string) *client.Client {
 	client.UseRealDefaultTimeout(t)
 	transport := fakeNode(func(r *http.Request) (*http.Response, error) {

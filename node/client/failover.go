@@ -24,7 +24,8 @@ var (
 	// ErrUnavailable means that no node could serve a call. A charge, reset or vote was not applied.
 	ErrUnavailable = errors.New("client: no node is available")
 
-	// ErrOutcomeUnknown means that a charge, reset or vote may have been applied. Repeat it only if it has your own idempotency key or a rater.
+	// ErrOutcomeUnknown means that a charge, reset or vote may have been applied. Repeat it only if
+	// it has your own idempotency key or a rater.
 	ErrOutcomeUnknown = errors.New("client: the outcome is unknown")
 )
 
@@ -78,8 +79,9 @@ func parseNodes(cfg Config) ([]*node, error) {
 	return nodes, nil
 }
 
-// begin starts a call to the node. If the call must skip the node, begin returns the node's latest failure. Otherwise the caller must call end. probe
-// is true if the call tests whether a failed node has recovered, which requires mayProbe.
+// begin starts a call to the node. If the call must skip the node, begin returns the node's latest
+// failure. Otherwise the caller must call end. probe is true if the call tests whether a failed
+// node has recovered, which requires mayProbe.
 func (n *node) begin(mayProbe bool) (probe bool, failure error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -102,8 +104,8 @@ func (c *Client) end(n *node, probe bool, began time.Time, err error) (wentDown 
 	case errors.Is(err, errAbandoned):
 	case errors.As(err, new(unconnectedError)) && n.respondedAt.After(began): // it serves the connections that it has
 	case responded(err):
-		// A 503 with a node's own error body also counts as a response. It may concern only one key, and marking the node as failed would turn off
-		// the limits for all other keys.
+		// A 503 with a node's own error body also counts as a response. It may concern only one
+		// key, and marking the node as failed would turn off the limits for all other keys.
 		n.failure = nil
 	default:
 		if probe && c.wasSlow(began) {
@@ -119,13 +121,15 @@ func responded(err error) bool {
 	return err == nil || errors.Is(err, errUnconfirmed) || errors.As(err, new(*CallError))
 }
 
-// isRejection reports whether no other node would serve the call either. 507 means that the cluster has no room for a vote.
+// isRejection reports whether no other node would serve the call either. 507 means that the cluster
+// has no room for a vote.
 func isRejection(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && (refused.Status < http.StatusInternalServerError || refused.Status == http.StatusInsufficientStorage)
 }
 
-// tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once, provided that an idempotency key makes that safe.
+// tryAddr calls attempt through the circuit breaker. If the outcome is in doubt, it retries once,
+// provided that an idempotency key makes that safe.
 func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) error) error {
 	c.keepMonitoring()
 	if err := c.nodes[0].unhealthy(); err != nil {
@@ -149,8 +153,9 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(*node) err
 	return err
 }
 
-// tryNodes calls attempt for each node that is not being skipped, until a node serves or rejects the call, or two nodes respond with errUnconfirmed.
-// If only one node was reached, a call with an idempotency key is tried on that node a second time.
+// tryNodes calls attempt for each node that is not being skipped, until a node serves or rejects
+// the call, or two nodes respond with errUnconfirmed. If only one node was reached, a call with an
+// idempotency key is tried on that node a second time.
 func (c *Client) tryNodes(ctx context.Context, call call, attempt func(*node) error) error {
 	var failures []error
 	var reached []*node   // the nodes that may have applied the call
@@ -231,7 +236,8 @@ type admission struct {
 	failure error
 }
 
-// candidates yields the nodes for a call while it may be repeated, and sets call.requireReady for each. The caller updates reached.
+// candidates yields the nodes for a call while it may be repeated, and sets call.requireReady for
+// each. The caller updates reached.
 func (c *Client) candidates(ctx context.Context, call call, reached *[]*node) iter.Seq2[*node, admission] {
 	home := cmp.Or(call.first, c.homeOf(call))
 	nodes := movedToFront(c.nodes, home)
@@ -273,7 +279,8 @@ func (c *Client) candidates(ctx context.Context, call call, reached *[]*node) it
 	}
 }
 
-// movedToFront returns nodes with first at the front, or unchanged if first is not among them. It does not modify nodes.
+// movedToFront returns nodes with first at the front, or unchanged if first is not among them. It
+// does not modify nodes.
 func movedToFront(nodes []*node, first *node) []*node {
 	if at := slices.Index(nodes, first); at > 0 {
 		return slices.Concat(nodes[at:at+1], nodes[:at], nodes[at+1:])
@@ -281,8 +288,9 @@ func movedToFront(nodes []*node, first *node) []*node {
 	return nodes
 }
 
-// traceConnections returns a context that observes the connections of one HTTP request. Calling finish records in p whether the request was sent, and
-// whether it was sent twice. If the Transport does not report connections, the request counts as sent.
+// traceConnections returns a context that observes the connections of one HTTP request. Calling
+// finish records in p whether the request was sent, and whether it was sent twice. If the Transport
+// does not report connections, the request counts as sent.
 func (p *progress) traceConnections(ctx context.Context) (_ context.Context, finish func()) {
 	var wanted, got atomic.Int32
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -295,8 +303,8 @@ func (p *progress) traceConnections(ctx context.Context) (_ context.Context, fin
 	}
 }
 
-// hadNoEffect reports whether err is a node's confirmation that it did not apply the call. A plain 503 is not enough, because a reset of a strict
-// limit may have been applied despite that status.
+// hadNoEffect reports whether err is a node's confirmation that it did not apply the call. A plain
+// 503 is not enough, because a reset of a strict limit may have been applied despite that status.
 func hadNoEffect(err error) bool {
 	e, ok := errors.AsType[*CallError](err)
 	switch {
@@ -308,8 +316,8 @@ func hadNoEffect(err error) bool {
 	return e.Status == http.StatusServiceUnavailable && (e.Code == api.CodeNotApplied || e.Code == api.CodeLoading)
 }
 
-// gatewayRefusal returns an error for a 4xx response that did not come from a node, such as a proxy's 401. Such a response is not an outage, so the
-// client must not fail open.
+// gatewayRefusal returns an error for a 4xx response that did not come from a node, such as a
+// proxy's 401. Such a response is not an outage, so the client must not fail open.
 func gatewayRefusal(resp *http.Response) error {
 	if s := resp.StatusCode; s/100 == 4 && s != http.StatusRequestTimeout && s != http.StatusTooManyRequests {
 		return &CallError{Status: s, Detail: resp.Status + checkAddress}

@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/node/client"
 )
 
-// The behavior that all clients share is tested in testnet/internal/clients. These tests need virtual time, or concern only Go.
+// The behavior that all clients share is tested in testnet/internal/clients. These tests need
+// virtual time, or concern only Go.
 
 func twoNodes(t *testing.T, nodes fakeNode) *client.Client {
 	t.Helper()
@@ -32,7 +33,8 @@ func twoNodes(t *testing.T, nodes fakeNode) *client.Client {
 
 var alice = client.Request{Limit: "uploads", Key: "alice"}
 
-// The proxy in front of the node does not forward /readyz, so only a call can find out whether the node has recovered.
+// The proxy in front of the node does not forward /readyz, so only a call can find out whether the
+// node has recovered.
 func TestOneCallProbesAHungNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Int32

@@ -19,8 +19,9 @@ import (
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 )
 
-// Fake stands in for the nodes in an application's tests. Set it as Config.Transport, and no connection is made. It counts nothing: it allows every
-// request until it is told to deny or to fail, and records the calls. The zero value is ready to use, by any number of goroutines.
+// Fake stands in for the nodes in an application's tests. Set it as Config.Transport, and no
+// connection is made. It counts nothing: it allows every request until it is told to deny or to
+// fail, and records the calls. The zero value is ready to use, by any number of goroutines.
 type Fake struct {
 	mu      sync.Mutex // guards the rest
 	denial  api.Reason // the reason to deny with; "" allows requests
@@ -44,7 +45,8 @@ type FakeCall struct {
 // Allow makes later takes, reservations and votes succeed.
 func (f *Fake) Allow() { f.set("", 0, false) }
 
-// Deny makes the Fake deny later takes, reservations and votes with the given reason, such as api.ReasonRateLimited or api.ReasonBlocked.
+// Deny makes the Fake deny later takes, reservations and votes with the given reason, such as
+// api.ReasonRateLimited or api.ReasonBlocked.
 func (f *Fake) Deny(reason api.Reason, retryAfter time.Duration) {
 	f.set(cmp.Or(reason, api.ReasonRateLimited), retryAfter, false)
 }
@@ -60,7 +62,8 @@ func (f *Fake) set(denial api.Reason, wait time.Duration, failing bool) {
 	f.failing = failing
 }
 
-// Calls returns the calls received so far. A failed call is listed once for each node that the client tried.
+// Calls returns the calls received so far. A failed call is listed once for each node that the
+// client tried.
 func (f *Fake) Calls() []FakeCall {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -114,8 +117,8 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// check returns the reason why any node would reject the call regardless of its config, or "". With named keys, it does not validate amounts, because
-// it cannot distinguish them from keys.
+// check returns the reason why any node would reject the call regardless of its config, or "". With
+// named keys, it does not validate amounts, because it cannot distinguish them from keys.
 func (c FakeCall) check(described bool) string {
 	if c.Limit == "" {
 		return "the limit name is missing"
@@ -144,7 +147,8 @@ func (c FakeCall) check(described bool) string {
 	return ""
 }
 
-// fakeResponse is a minimal http.ResponseWriter. Using httptest instead would link that package into every program that uses the client.
+// fakeResponse is a minimal http.ResponseWriter. Using httptest instead would link that package
+// into every program that uses the client.
 type fakeResponse struct {
 	bytes.Buffer
 	header http.Header
@@ -154,7 +158,8 @@ type fakeResponse struct {
 func (w *fakeResponse) Header() http.Header    { return w.header }
 func (w *fakeResponse) WriteHeader(status int) { w.status = status }
 
-// respond writes the response that a node would send. It uses the limit's name as the reservation ID. The caller must hold mu.
+// respond writes the response that a node would send. It uses the limit's name as the reservation
+// ID. The caller must hold mu.
 func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 	bucket := map[string]any{"limit": call.Limit, "key": call.Key, "remaining": 1, "tokens": 1, "capacity": 1}
 	body := map[string]any{"allowed": true, "id": call.Limit, "used": json.Number(cmp.Or(call.Params.Get("used"), "0"))}

@@ -54,7 +54,8 @@ func clientThatLearns(t *testing.T, needs string, keyNeeds *string) *client.Clie
 	return c
 }
 
-// fallbackStep is a step of the decisions in testdata/fallback.json. The default size is twoRequests, and 10.0.0.0/8 is trusted.
+// fallbackStep is a step of the decisions in testdata/fallback.json. The default size is
+// twoRequests, and 10.0.0.0/8 is trusted.
 type fallbackStep struct {
 	Peer, Hops, Limit string
 	Key               *string

@@ -10,13 +10,15 @@ import (
 	"github.com/sony/gobreaker/v2"
 )
 
-// A call that its caller abandons does not mark the node as failed, because one caller with a short deadline could then turn the limits off. But if
-// every caller's deadline is shorter than the timeout, no call ever times out, and a hung node would go unnoticed. A background health check, which
-// waits for the whole timeout, covers that case.
+// A call that its caller abandons does not mark the node as failed, because one caller with a short
+// deadline could then turn the limits off. But if every caller's deadline is shorter than the
+// timeout, no call ever times out, and a hung node would go unnoticed. A background health check,
+// which waits for the whole timeout, covers that case.
 
 var errUnhealthy = errors.New("client: the node has failed a health check")
 
-// watch calls attempt for n. It starts a health check once consecutive abandoned attempts have waited for a total of Config.Timeout/timeoutSlices.
+// watch calls attempt for n. It starts a health check once consecutive abandoned attempts have
+// waited for a total of Config.Timeout/timeoutSlices.
 func (c *Client) watch(n *node, attempt func(*node) error) error {
 	began := time.Now()
 	err := attempt(n)
@@ -30,7 +32,8 @@ func (c *Client) watch(n *node, attempt func(*node) error) error {
 	return err
 }
 
-// startCheck starts a health check unless one is running. Its goroutine ends within the timeout. Caller holds n.mu.
+// startCheck starts a health check unless one is running. Its goroutine ends within the timeout.
+// Caller holds n.mu.
 func (c *Client) startCheck(n *node) {
 	if n.checking {
 		return
@@ -60,7 +63,8 @@ func (n *node) latestFailure() error {
 	return n.failure
 }
 
-// unhealthy returns the error of a health check that has failed recently, or that of the open breaker while the node hangs, or nil.
+// unhealthy returns the error of a health check that has failed recently, or that of the open
+// breaker while the node hangs, or nil.
 func (n *node) unhealthy() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -16,20 +16,20 @@ const (
 	keyParam        = "idempotency_key"
 	generatedPrefix = "openclaw-generated-"
 
-	// keyHeader is in lower case to hide it from net/http. With the canonical spelling, net/http would retry a charge by itself, even on nodes that
-	// ignore idempotency keys.
+	// keyHeader is in lower case to hide it from net/http. With the canonical spelling, net/http
+	// would retry a charge by itself, even on nodes that ignore idempotency keys.
 	keyHeader = "idempotency-key"
 )
 
-// Values of Client.keys, which records whether the cluster honored the latest idempotency key. Zero means that no call with a key has had a response
-// yet.
+// Values of Client.keys, which records whether the cluster honored the latest idempotency key. Zero
+// means that no call with a key has had a response yet.
 const (
 	keysHonored = iota + 1
 	keysIgnored
 )
 
-// errUnconfirmed marks a response that is worth retrying: an undecided request, or a settlement or charge of a strict limit that has not been applied
-// yet.
+// errUnconfirmed marks a response that is worth retrying: an undecided request, or a settlement or
+// charge of a strict limit that has not been applied yet.
 var errUnconfirmed = errors.New("client: the leader of strict limits has not confirmed the call")
 
 // progress is the state that the attempts of one call share.
@@ -51,7 +51,8 @@ func generateKey() string { return generatedPrefix + rand.Text() }
 
 func (p *progress) hasGeneratedKey() bool { return strings.HasPrefix(p.key, generatedPrefix) }
 
-// validKey reports whether an idempotency key has at most 255 bytes, and arrives unchanged both in a header and in a query parameter.
+// validKey reports whether an idempotency key has at most 255 bytes, and arrives unchanged both in
+// a header and in a query parameter.
 func validKey(key string) bool {
 	return len(key) <= 255 && key == strings.TrimSpace(key) && !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' })
 }
@@ -60,9 +61,10 @@ func invalidKey() error {
 	return &CallError{Status: http.StatusBadRequest, Detail: "an IdempotencyKey has up to 255 printable ASCII characters, and no space at either end"}
 }
 
-// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the idempotency key in the body or a header, where older
-// nodes ignore it. A refund, a reset or a replay (a request for only the result of an earlier call) would have a different effect without its key, so
-// their key goes in the query, where older nodes reject it.
+// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the
+// idempotency key in the body or a header, where older nodes ignore it. A refund, a reset or a
+// replay (a request for only the result of an earlier call) would have a different effect without
+// its key, so their key goes in the query, where older nodes reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" && c.body == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)
@@ -90,8 +92,8 @@ func (c call) newRequest(ctx context.Context, method, base string) (*http.Reques
 	return req, err
 }
 
-// review records whether a valid response shows that the cluster honors idempotency keys. It returns errUnconfirmed if the call should be retried,
-// and otherwise nil.
+// review records whether a valid response shows that the cluster honors idempotency keys. It
+// returns errUnconfirmed if the call should be retried, and otherwise nil.
 func (c *Client) review(call call, resp *http.Response, body []byte) error {
 	settles := call.strict && call.operation() == "settle"
 	if call.key == "" && !settles {
@@ -122,11 +124,13 @@ func (c *Client) review(call call, resp *http.Response, body []byte) error {
 	return nil
 }
 
-// needsRepeat reports whether a response says that usage is not applied yet, and that its key makes a repeat safe.
+// needsRepeat reports whether a response says that usage is not applied yet, and that its key makes
+// a repeat safe.
 func needsRepeat(applied, again *bool) bool { return applied != nil && !*applied && again != nil }
 
-// mayRetry reports whether the call's idempotency key makes another attempt safe. Calls that must be applied only once require evidence that the
-// cluster honors keys. A take needs a decision, so it is retried unless keys are known to be ignored.
+// mayRetry reports whether the call's idempotency key makes another attempt safe. Calls that must
+// be applied only once require evidence that the cluster honors keys. A take needs a decision, so
+// it is retried unless keys are known to be ignored.
 func (c *Client) mayRetry(call call) bool {
 	if call.idempotent {
 		return true
@@ -135,8 +139,9 @@ func (c *Client) mayRetry(call call) bool {
 	return call.key != "" && (keys == keysHonored || keys != keysIgnored && !call.once)
 }
 
-// decide makes a take. If the take fails or is denied although an attempt may have consumed tokens, decide refunds it in the background. It does so
-// only for a generated idempotency key: the caller may have used its own key before, or may retry with it.
+// decide makes a take. If the take fails or is denied although an attempt may have consumed tokens,
+// decide refunds it in the background. It does so only for a generated idempotency key: the caller
+// may have used its own key before, or may retry with it.
 func (c *Client) decide(ctx context.Context, take call) (*Result, error) {
 	res, err := ask(ctx, c, take, decided)
 	if take.inDoubt && take.hasGeneratedKey() && (err != nil || !res.Allowed) {
@@ -160,8 +165,9 @@ func (c *Client) refund(ctx context.Context, take call, key string) error {
 	return err
 }
 
-// Refund undoes a [Client.Decide] that was made with the same Request. Call it if you give up on a take that may have counted. It needs the API
-// token, and can be repeated if r has an IdempotencyKey. Omit the key only if the take was allowed and the decision's Again is nil.
+// Refund undoes a [Client.Decide] that was made with the same Request. Call it if you give up on a
+// take that may have counted. It needs the API token, and can be repeated if r has an
+// IdempotencyKey. Omit the key only if the take was allowed and the decision's Again is nil.
 func (c *Client) Refund(ctx context.Context, r Request) error {
 	take, err := r.call("take")
 	if err != nil {

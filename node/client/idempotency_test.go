@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// The first take is allowed, but the handler responds with 404 and only successful requests count, so the take is refunded. The second take gets no
-// response.
+// The first take is allowed, but the handler responds with 404 and only successful requests count,
+// so the take is refunded. The second take gets no response.
 func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 	for _, again := range []string{`,"again":false`, ""} {
 		synctest.Test(t, func(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A node that freezes or loses power does not close its connections. Only a probe can distinguish it from a healthy node on which a request is still
-// waiting.
+// A node that freezes or loses power does not close its connections. Only a probe can distinguish
+// it from a healthy node on which a request is still waiting.
 
 const (
 	probeEvery = 2 * time.Second // also a probe's timeout
@@ -27,7 +27,8 @@ type liveness struct {
 	stop    context.CancelFunc
 }
 
-// whileAlive returns a context for a wait on n. It ends with errSilent if n stops responding and the client has another node.
+// whileAlive returns a context for a wait on n. It ends with errSilent if n stops responding and
+// the client has another node.
 func (c *Client) whileAlive(ctx context.Context, n *node) (_ context.Context, done func()) {
 	if len(c.nodes) == 1 {
 		return ctx, func() {}
@@ -85,8 +86,8 @@ func probeUntilSilent(ctx context.Context, responds func(context.Context) bool, 
 	}
 }
 
-// responds reports whether n sends any response. It uses the connection pool that has no size limit, so that waiting for a free connection is not mistaken
-// for a silent node.
+// responds reports whether n sends any response. It uses the connection pool that has no size
+// limit, so that waiting for a free connection is not mistaken for a silent node.
 func (c *Client) responds(ctx context.Context, n *node) bool {
 	ctx, cancel := withRunningTimeout(ctx, probeEvery, nil)
 	defer cancel()

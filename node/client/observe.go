@@ -19,8 +19,9 @@ const (
 
 var errTooManyObservations = errors.New("client: too many responses are waiting to be sent to a node")
 
-// observer sends the statuses of responses to /v1/observe in the background. Each gets one attempt, because a second could count twice. It never
-// changes the health of a node or the breaker, so a flood of 404s cannot turn the limits off.
+// observer sends the statuses of responses to /v1/observe in the background. Each gets one attempt,
+// because a second could count twice. It never changes the health of a node or the breaker, so a
+// flood of 404s cannot turn the limits off.
 type observer struct {
 	slots   chan struct{} // one for each call in progress
 	pending atomic.Int32

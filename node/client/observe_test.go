@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// observingClient returns a client whose takes are allowed, and count with a 4xx status. observe serves /v1/observe.
+// observingClient returns a client whose takes are allowed, and count with a 4xx status. observe
+// serves /v1/observe.
 func observingClient(t *testing.T, log *strings.Builder, observe fakeNode) *client.Client {
 	c, err := client.New(client.Config{Addr: "http://node.test", Limit: "site", OnFailure: client.FailClosed, Logger: slog.New(slog.NewTextHandler(log, nil)),
 		Transport: fakeNode(func(r *http.Request) (*http.Response, error) {

@@ -20,7 +20,8 @@ const (
 	rankAvoided
 )
 
-// inOrder yields nodes by rank, and whether the call must require readiness. A node that turns out to be unready is yielded again, without that.
+// inOrder yields nodes by rank, and whether the call must require readiness. A node that turns out
+// to be unready is yielded again, without that.
 func (c *Client) inOrder(nodes []*node, rank func(*node) int) iter.Seq2[*node, bool] {
 	return func(yield func(*node, bool) bool) {
 		c.keepMonitoring()
@@ -55,7 +56,8 @@ func (n *node) queueRank() int {
 	return n.rank()
 }
 
-// trialNode returns the one failed node that a call may try: of those before the first ready node, the one that has been due for longest.
+// trialNode returns the one failed node that a call may try: of those before the first ready node,
+// the one that has been due for longest.
 func trialNode(nodes []*node) (trial *node) {
 	earliest := time.Now().Add(1)
 	for _, n := range nodes {
@@ -126,7 +128,8 @@ func (c *Client) homeOf(call call) *node {
 
 const maxTakeRecord = 1024 // bytes
 
-// takeRecords returns the names that a take shares with its refund, if the call has the given route. Middleware knows its takes' nodes.
+// takeRecords returns the names that a take shares with its refund, if the call has the given
+// route. Middleware knows its takes' nodes.
 func (c call) takeRecords(route string) (exact, customer string) {
 	exact, ok := strings.CutPrefix(c.path, route)
 	if !ok || c.description != "" || len(exact) > maxTakeRecord {
@@ -147,7 +150,8 @@ func (c call) record() string {
 // reservationRecord returns the start of a reservation's ID, which renewals keep.
 func reservationRecord(id string) string { return id[:strings.IndexAny(id+"?", ".?")] }
 
-// followsUp reports whether the call concerns an earlier one. An unready node may have the only record of that.
+// followsUp reports whether the call concerns an earlier one. An unready node may have the only
+// record of that.
 func (c call) followsUp() bool {
 	return c.namesReservation() || c.replayOnly || c.operation() == "refund"
 }

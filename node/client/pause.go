@@ -10,11 +10,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Pause holds all queued requests for the bucket of r, on every node, as after a provider's 429. For a group, set r.Queue.Limit.
-// The length is clamped to the range from 1 ms to ten minutes. Requests without a Queue are not held.
+// Pause holds all queued requests for the bucket of r, on every node, as after a provider's 429.
+// For a group, set r.Queue.Limit. The length is clamped to the range from 1 ms to ten minutes.
+// Requests without a Queue are not held.
 //
-// It returns the time left, which is longer if an earlier pause ends later, or 0 if only nodes without queues respond.
-// It can be repeated after any error. In an outage, the error matches [ErrUnavailable].
+// It returns the time left, which is longer if an earlier pause ends later, or 0 if only nodes
+// without queues respond. It can be repeated after any error. In an outage, the error matches
+// [ErrUnavailable].
 func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (time.Duration, error) {
 	pause, err := r.controlCall("pause")
 	if err != nil {
@@ -26,8 +28,9 @@ func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (ti
 	return time.Duration(got.PausedForMS) * time.Millisecond, err
 }
 
-// ReportRemaining lowers the bucket of r to the tokens that a provider says are left. It never raises the bucket. A negative figure, such as
-// the provider's minus some headroom, puts it into debt. For a group, set r.Queue.Limit.
+// ReportRemaining lowers the bucket of r to the tokens that a provider says are left. It never
+// raises the bucket. A negative figure, such as the provider's minus some headroom, puts it into
+// debt. For a group, set r.Queue.Limit.
 //
 // It returns by how many tokens the bucket was lowered, or 0 if the nodes are too old for reports.
 // It can be repeated after any error. In an outage, the error matches [ErrUnavailable].
@@ -42,7 +45,8 @@ func (c *Client) ReportRemaining(ctx context.Context, r Request, remaining int64
 	return max(0, got.LoweredBy), err
 }
 
-// controlCall builds a pause or report call. These apply to a whole queue, so the request's cost, amounts, tenant and priority are left out.
+// controlCall builds a pause or report call. These apply to a whole queue, so the request's cost,
+// amounts, tenant and priority are left out.
 func (r Request) controlCall(endpoint string) (call, error) {
 	r.Cost, r.Amounts = 0, nil
 	path, err := r.path(endpoint)
@@ -53,7 +57,8 @@ func (r Request) controlCall(endpoint string) (call, error) {
 	return call{path: path, queue: &queue, progress: new(progress)}, cmp.Or(err, checkQueue(queue))
 }
 
-// control sends a pause or report call, and decodes the response into out. It returns nil if only nodes without queue support respond.
+// control sends a pause or report call, and decodes the response into out. It returns nil if only
+// nodes without queue support respond.
 func (c *Client) control(ctx context.Context, call call, out any, valid func() bool) error {
 	attempt := func(n *node, requireReady bool) error {
 		call.requireReady = requireReady

@@ -8,14 +8,16 @@ import (
 	"time"
 )
 
-// A probe is a wait of 1 ms. It gets a job that a node would grant at once past the waits that are open for other keys. Because it passes through the
-// node's queue, it overtakes nobody there. All methods in this file are part of the scheduler.
+// A probe is a wait of 1 ms. It gets a job that a node would grant at once past the waits that are
+// open for other keys. Because it passes through the node's queue, it overtakes nobody there. All
+// methods in this file are part of the scheduler.
 
-// recheckEvery is the average time between two probes of a client that are repeated in the hope that tokens have been freed.
+// recheckEvery is the average time between two probes of a client that are repeated in the hope
+// that tokens have been freed.
 const recheckEvery = 20 * time.Millisecond
 
-// bucket holds the lines with the same limit or group, keys and queue limit. Only the first job of its first line is probed, so that a probe overtakes
-// nobody in memory either.
+// bucket holds the lines with the same limit or group, keys and queue limit. Only the first job of
+// its first line is probed, so that a probe overtakes nobody in memory either.
 type bucket struct {
 	entry  entry[*bucket]             // in scheduler.probes while a probe is due
 	doubt  entry[*bucket]             // in scheduler.doubts
@@ -36,7 +38,8 @@ func newBucket(shares []string) *bucket {
 	return b
 }
 
-// postpone ends a probe that a node has denied. The denial also ends the overdue jobs behind the probed one.
+// postpone ends a probe that a node has denied. The denial also ends the overdue jobs behind the
+// probed one.
 func (s *scheduler) postpone(j *queuedJob, now time.Time, denial outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +74,8 @@ func (s *scheduler) postpone(j *queuedJob, now time.Time, denial outcome) {
 	s.dispatch()
 }
 
-// denyOverdue ends all overdue jobs after a probe has reached no node, because their own probes could take a timeout each.
+// denyOverdue ends all overdue jobs after a probe has reached no node, because their own probes
+// could take a timeout each.
 func (s *scheduler) denyOverdue(denial outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,9 +89,10 @@ func (s *scheduler) denyOverdue(denial outcome) {
 
 // The callers of the remaining methods hold mu.
 
-// probeDelay returns the time until the next probe of a job. Retry-After is only a forecast: a settlement can free tokens sooner, and other callers
-// can take them first. So it is followed only while it keeps shrinking. Otherwise the delay grows with the number of buckets, which bounds the rate of
-// probes.
+// probeDelay returns the time until the next probe of a job. Retry-After is only a forecast: a
+// settlement can free tokens sooner, and other callers can take them first. So it is followed only
+// while it keeps shrinking. Otherwise the delay grows with the number of buckets, which bounds the
+// rate of probes.
 func (s *scheduler) probeDelay(j *queuedJob, retryAfter time.Duration) time.Duration {
 	delay := max(min(retryAfter, longestHold), time.Duration(len(s.buckets))*recheckEvery)
 	if retryAfter < j.forecast/2 {
@@ -102,8 +107,8 @@ func (s *scheduler) isolate(j *queuedJob) {
 	s.hold(j, s.getOrCreate(lineID{j.id.tenant, strconv.FormatUint(s.arrivals, 10)}, nil))
 }
 
-// fileProbe puts a bucket into the heaps that the state of its first held job calls for. Within a priority, first probes precede repeated ones, and then
-// the earliest deadline goes first.
+// fileProbe puts a bucket into the heaps that the state of its first held job calls for. Within a
+// priority, first probes precede repeated ones, and then the earliest deadline goes first.
 func (s *scheduler) fileProbe(b *bucket) {
 	b.entry.remove()
 	b.doubt.remove()
@@ -134,7 +139,8 @@ func (s *scheduler) fileProbe(b *bucket) {
 	}
 }
 
-// fileShares lists a bucket under each of its shares, by the priority and arrival of its first job, or else removes it from there.
+// fileShares lists a bucket under each of its shares, by the priority and arrival of its first job,
+// or else removes it from there.
 func (s *scheduler) fileShares(b *bucket, listed bool) {
 	for share, e := range b.shares {
 		e.remove()
@@ -161,7 +167,8 @@ func (s *scheduler) firstSharing(shares []string) (lines []*line) {
 	return lines
 }
 
-// isNext reports whether a node would serve the first held job of the bucket's first line before all of the bucket's open waits.
+// isNext reports whether a node would serve the first held job of the bucket's first line before
+// all of the bucket's open waits.
 func (b *bucket) isNext(l *line) bool {
 	if l.open > 0 || l.denied != nil {
 		return false

@@ -16,8 +16,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a long wait would make plain takes fail open. A node
-// that cannot serve waits is marked as avoided instead, which means that calls to queues try it last.
+// Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a
+// long wait would make plain takes fail open. A node that cannot serve waits is marked as avoided
+// instead, which means that calls to queues try it last.
 
 const (
 	longestWait = 10 * time.Minute // the longest wait or pause that a node accepts
@@ -54,8 +55,8 @@ func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*wa
 	return &waiter{client: c, request: r, call: call, left: left, nodes: c.nodes}, checkQueue(*r.Queue)
 }
 
-// attempt waits in the queue once, or calls poll if no node supports queues. It turns an outage into a denial, because failing open would release all
-// waiters at once.
+// attempt waits in the queue once, or calls poll if no node supports queues. It turns an outage
+// into a denial, because failing open would release all waiters at once.
 func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (outcome, error) {
 	got, err := outcome{}, errNoQueues
 	if !time.Now().Before(w.pollUntil) {
@@ -90,7 +91,8 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 		w.call.requireReady = requireReady
 		began := time.Now()
 		if got, failure = w.ask(ctx, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
-			// 409 means that a node has undone a grant that it could not deliver, so ask again with a new idempotency key.
+			// 409 means that a node has undone a grant that it could not deliver, so ask again with
+			// a new idempotency key.
 			w.call.progress = &progress{key: generateKey(), requireReady: requireReady}
 			got, failure = w.ask(ctx, n)
 		}
@@ -107,7 +109,8 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	if noneDecided && declined.Decision != nil {
 		return declined, nil
 	}
-	// A node has kept the request waiting before it failed, so it probably has a queue. Report an outage, because polling would bypass that queue.
+	// A node has kept the request waiting before it failed, so it probably has a queue. Report an
+	// outage, because polling would bypass that queue.
 	if cutOff != nil && errors.Is(err, errNoQueues) {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, cutOff)
 	}
@@ -136,7 +139,8 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: n, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
 }
 
-// leave refunds or releases, in the background, a grant whose response may have been lost. It does nothing if the caller chose the idempotency key.
+// leave refunds or releases, in the background, a grant whose response may have been lost. It does
+// nothing if the caller chose the idempotency key.
 func (w *waiter) leave(ctx context.Context) {
 	plain := w.call
 	plain.queue = nil
@@ -169,7 +173,8 @@ func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *n
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
 }
 
-// lacksRoute reports whether err is the 404 of an older node that lacks the endpoint, as opposed to the 404 for an unknown limit.
+// lacksRoute reports whether err is the 404 of an older node that lacks the endpoint, as opposed to
+// the 404 for an unknown limit.
 func lacksRoute(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && refused.Status == http.StatusNotFound && refused.Code == api.CodeNoRoute
@@ -244,8 +249,8 @@ func (c call) setQueueHeaders(h http.Header) {
 
 func clampWait(d time.Duration) time.Duration { return min(max(d, time.Millisecond), longestWait) }
 
-// checkQueue validates queue options before they are sent. Invalid options could otherwise look like an outage, be altered in a header, or be
-// accepted only while the client polls older nodes.
+// checkQueue validates queue options before they are sent. Invalid options could otherwise look
+// like an outage, be altered in a header, or be accepted only while the client polls older nodes.
 func checkQueue(q api.Queue) error {
 	fitsHeader := func(s string) bool {
 		return s == strings.Trim(s, " ") && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
@@ -264,9 +269,10 @@ func checkQueue(q api.Queue) error {
 	return &CallError{Status: http.StatusBadRequest, Detail: detail}
 }
 
-// queueTransport returns the transport for queued waits. It has a separate connection pool, so that settlements never wait for a connection that a wait
-// occupies. Only the scheduler limits the size of that pool. Connecting has its own timeout, because an unreachable node would otherwise use up the whole
-// wait.
+// queueTransport returns the transport for queued waits. It has a separate connection pool, so that
+// settlements never wait for a connection that a wait occupies. Only the scheduler limits the size
+// of that pool. Connecting has its own timeout, because an unreachable node would otherwise use up
+// the whole wait.
 func queueTransport(cfg Config) http.RoundTripper {
 	pool, ok := cfg.Transport.(*http.Transport)
 	if !ok || pool.MaxConnsPerHost == 0 {

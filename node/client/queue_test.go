@@ -59,8 +59,9 @@ func grantsStrict(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// scripted returns a client that fails open. Its nodes a and b give these responses in turn, and then repeat the last one. calls closes
-// the client, and lists the node and the route of each call, with a number for each distinct idempotency key.
+// scripted returns a client that fails open. Its nodes a and b give these responses in turn, and
+// then repeat the last one. calls closes the client, and lists the node and the route of each call,
+// with a number for each distinct idempotency key.
 func scripted(t *testing.T, script ...fakeNode) (c *client.Client, calls func() string) {
 	var mu sync.Mutex
 	var seen, keys []string

@@ -22,10 +22,12 @@ type Ballot struct {
 	Vote    int    // 1, -1, or 0 to withdraw a vote
 	Rater   string // who votes; "" is anonymous
 
-	// IdempotencyKey makes an anonymous vote safe to repeat. Nodes store it forever, so the client never generates one.
+	// IdempotencyKey makes an anonymous vote safe to repeat. Nodes store it forever, so the client
+	// never generates one.
 	IdempotencyKey string
 
-	// ClientAddress is the visitor whose bucket pays for an anonymous vote. Nodes ignore it unless this program is in their trusted_proxies.
+	// ClientAddress is the visitor whose bucket pays for an anonymous vote. Nodes ignore it unless
+	// this program is in their trusted_proxies.
 	ClientAddress netip.Addr
 }
 
@@ -64,8 +66,9 @@ type Ranking struct {
 	Next    string   `json:"next,omitempty"` // "" on the last page
 }
 
-// Vote casts a vote. A denial by the voting limit is a result. It never fails open: an outage returns [ErrUnavailable], or [ErrOutcomeUnknown] if
-// the vote may have counted. A vote with a Rater or an IdempotencyKey can be repeated after any error.
+// Vote casts a vote. A denial by the voting limit is a result. It never fails open: an outage
+// returns [ErrUnavailable], or [ErrOutcomeUnknown] if the vote may have counted. A vote with a
+// Rater or an IdempotencyKey can be repeated after any error.
 func (c *Client) Vote(ctx context.Context, b Ballot) (*VoteResult, error) {
 	vote, err := b.call()
 	if err != nil {
@@ -123,7 +126,8 @@ func (b Ballot) call() (call, error) {
 	return vote, nil
 }
 
-// Ratings reads up to 100 subjects, and returns their ratings in the same order. Unless rater is "", each has that rater's Vote.
+// Ratings reads up to 100 subjects, and returns their ratings in the same order. Unless rater is
+// "", each has that rater's Vote.
 func (c *Client) Ratings(ctx context.Context, subjects []string, rater string) ([]Rating, error) {
 	if err := checkNames(subjects, rater); err != nil {
 		return nil, err

@@ -99,7 +99,8 @@ func (c *Client) resume(n *node, now time.Time) {
 	}
 }
 
-// doubtEarlierFailures is called when a further node has failed. In a rolling restart, those that failed before are back by then.
+// doubtEarlierFailures is called when a further node has failed. In a rolling restart, those that
+// failed before are back by then.
 func (c *Client) doubtEarlierFailures(before time.Time) {
 	for _, n := range c.nodes {
 		n.mu.Lock()
@@ -124,7 +125,8 @@ func (n *node) stopMonitoring() {
 	n.monitorUntil = time.Time{}
 }
 
-// monitor checks n in the background until it is ready. No goroutine runs between checks. Caller holds n.mu.
+// monitor checks n in the background until it is ready. No goroutine runs between checks. Caller
+// holds n.mu.
 func (c *Client) monitor(n *node) {
 	n.monitorUntil = time.Now().Add(monitorFor)
 	if n.monitored {

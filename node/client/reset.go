@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and the usage of a group's limits that have a global key.
-// It needs the API token, and returns the same errors as Charge.
+// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and the
+// usage of a group's limits that have a global key. It needs the API token, and returns the same
+// errors as Charge.
 func (c *Client) Reset(ctx context.Context, limit, key string) error {
 	return c.reset(ctx, "/v1/reset/"+url.PathEscape(limit)+"/"+url.PathEscape(key))
 }
@@ -19,8 +20,8 @@ func (c *Client) ResetNamed(ctx context.Context, limit string, keys map[string]s
 	return c.reset(ctx, withKeys("reset", limit, keys, url.Values{}))
 }
 
-// ResetRequest is Reset for a Request, whose Cost and Amounts it ignores. With an IdempotencyKey, it can be repeated after any error, and a
-// quota keeps its open reservations.
+// ResetRequest is Reset for a Request, whose Cost and Amounts it ignores. With an IdempotencyKey,
+// it can be repeated after any error, and a quota keeps its open reservations.
 func (c *Client) ResetRequest(ctx context.Context, r Request) (*api.Buckets, error) {
 	r.Cost, r.Amounts = 0, nil
 	call, err := r.call("reset")

@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// The scheduler decides which queued jobs may have a wait open on a node. A job needs a permit to open one wait. The scheduler has no
-// clock, timer or I/O: each job's goroutine calls check, and then sleeps for the returned duration or until it is woken. DESIGN.md has the rules,
-// which the Go, JavaScript and Python clients share.
+// The scheduler decides which queued jobs may have a wait open on a node. A job needs a permit to
+// open one wait. The scheduler has no clock, timer or I/O: each job's goroutine calls check, and
+// then sleeps for the returned duration or until it is woken. DESIGN.md has the rules, which the
+// Go, JavaScript and Python clients share.
 
 const (
 	defaultMaxWaits = 96
@@ -68,8 +69,8 @@ func (j *queuedJob) wake() {
 	}
 }
 
-// line is the FIFO queue of the jobs that have the same tenant, priority and bucket. After a denial, a line holds back: it sends no request to a node
-// until askAt.
+// line is the FIFO queue of the jobs that have the same tenant, priority and bucket. After a
+// denial, a line holds back: it sends no request to a node until askAt.
 type line struct {
 	id     lineID
 	tenant *tenant
@@ -96,7 +97,8 @@ type line struct {
 	settledAt time.Time
 }
 
-// shorten returns the delay before the line's next attempt, which is shorter while a settlement may be on its way to the queue's owner.
+// shorten returns the delay before the line's next attempt, which is shorter while a settlement may
+// be on its way to the queue's owner.
 func (l *line) shorten(delay time.Duration, now time.Time) time.Duration {
 	sinceSettled := now.Sub(l.settledAt)
 	if sinceSettled >= settlementLag {
@@ -169,7 +171,8 @@ func (s *scheduler) add(j *queuedJob) {
 	s.dispatch()
 }
 
-// check returns a job's state, and for a held job the time until it should be checked again. Once a job has ended, its denial is the one to report.
+// check returns a job's state, and for a held job the time until it should be checked again. Once a
+// job has ended, its denial is the one to report.
 func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +205,8 @@ func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait tim
 	return j.state, wait
 }
 
-// retry puts a denied job back at its original position in its line, and keeps the line from sending requests for up to the given delay.
+// retry puts a denied job back at its original position in its line, and keeps the line from
+// sending requests for up to the given delay.
 func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration, denial outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -248,8 +252,9 @@ func (s *scheduler) remove(j *queuedJob, granted bool) {
 	s.dispatch()
 }
 
-// settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the most urgent of the tenant's lines that are backing
-// off after a denial, the first line of the reservation's bucket, its own line, and the first line of each of its shares.
+// settled ends the back-off of the lines of jobs for which a settlement may have freed tokens: the
+// most urgent of the tenant's lines that are backing off after a denial, the first line of the
+// reservation's bucket, its own line, and the first line of each of its shares.
 func (s *scheduler) settled(id lineID, shares []string, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +271,8 @@ func (s *scheduler) settled(id lineID, shares []string, now time.Time) {
 	s.dispatch()
 }
 
-// endHeld ends all jobs that are still held in memory. It leaves those that may have a request open on a node.
+// endHeld ends all jobs that are still held in memory. It leaves those that may have a request open
+// on a node.
 func (s *scheduler) endHeld() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,7 +8,8 @@ func (s *scheduler) update(changed *line) {
 	s.dispatch()
 }
 
-// dispatch hands out the free permits: to waits in order of priority, then as spare ones, and then to probes.
+// dispatch hands out the free permits: to waits in order of priority, then as spare ones, and then
+// to probes.
 func (s *scheduler) dispatch() {
 	for s.firstOpen+s.furtherOpen+s.probing < s.permits {
 		mayWait := s.firstOpen+s.furtherOpen < s.permits-1 // the last permit is for probes
@@ -28,7 +29,8 @@ func (s *scheduler) dispatch() {
 	}
 }
 
-// sparesFor returns the number of spare permits in use at which a job gets none. Half are kept for doubtful jobs.
+// sparesFor returns the number of spare permits in use at which a job gets none. Half are kept for
+// doubtful jobs.
 func (s *scheduler) sparesFor(j *queuedJob) int {
 	if j.doubtful {
 		return s.spares
@@ -36,9 +38,11 @@ func (s *scheduler) sparesFor(j *queuedJob) int {
 	return s.spares / 2
 }
 
-// file puts l, a queue of jobs, into the heap from which it will be served next: tenant.holdingBack if it is backing off after a denial, tier.first if
-// it has no wait (a request that waits for tokens) open on a node, or tier.further if it may open another one. A line that has no job left to send, is
-// being probed, or may open no more waits, is in none of them. A line with neither jobs nor open waits is deleted.
+// file puts l, a queue of jobs, into the heap from which it will be served next: tenant.holdingBack
+// if it is backing off after a denial, tier.first if it has no wait (a request that waits for
+// tokens) open on a node, or tier.further if it may open another one. A line that has no job left
+// to send, is being probed, or may open no more waits, is in none of them. A line with neither jobs
+// nor open waits is deleted.
 func (s *scheduler) file(l *line) {
 	defer s.fileProbe(l.bucket)
 	l.entry.remove()
@@ -76,8 +80,8 @@ func (s *scheduler) file(l *line) {
 	}
 }
 
-// assignTag gives the next job of a line its virtual start time, as in start-time fair queueing. A job's cost delays the tenant's later jobs, but it is
-// counted only on the job's first attempt.
+// assignTag gives the next job of a line its virtual start time, as in start-time fair queueing. A
+// job's cost delays the tenant's later jobs, but it is counted only on the job's first attempt.
 func (t *tier) assignTag(l *line) {
 	if l.tagged {
 		return
@@ -96,13 +100,15 @@ func (s *scheduler) takeTurn(l *line) {
 	l.tagged, l.charged = false, 0
 }
 
-// nextLine returns the line of jobs that may open the next wait on a node, or nil. No line gets an additional wait while another line of its priority has
-// none, because a busy line could otherwise starve the others.
+// nextLine returns the line of jobs that may open the next wait on a node, or nil. No line gets an
+// additional wait while another line of its priority has none, because a busy line could otherwise
+// starve the others.
 func (s *scheduler) nextLine() *line {
 	for rank := range s.tiers {
 		t := &s.tiers[rank]
 		first, further := t.first.first(), t.further.first()
-		// Each priority may have a few first waits beyond its bound, but not to overtake a more urgent job in memory.
+		// Each priority may have a few first waits beyond its bound, but not to overtake a more
+		// urgent job in memory.
 		exempt := first != nil && t.firstOpen < s.spares/2 && first.bucket.lines.first().turn.rank == rank
 		switch {
 		case first != nil && (s.firstOpen-s.sparesOpen < t.maxFirst || exempt):

@@ -20,25 +20,28 @@ const (
 	defaultTTL    = time.Minute
 	maxRenewalTTL = 30 * time.Minute // the longest ttl that a node accepts in a renewal
 
-	// The attempts to settle take longer than skipFor in total, so that a node that was skipped after a failure is tried again. All attempts start within
-	// exitWithin.
+	// The attempts to settle take longer than skipFor in total, so that a node that was skipped
+	// after a failure is tried again. All attempts start within exitWithin.
 	settleAttempts = 4
 	settlePause    = 750 * time.Millisecond
 
-	// exitWithin is how long WithReservation waits for the settlement. After that it returns, and the settlement is retried in the background.
+	// exitWithin is how long WithReservation waits for the settlement. After that it returns, and
+	// the settlement is retried in the background.
 	exitWithin = 3 * time.Second
 
 	// used is the name of the only amount of a reservation on a single limit.
 	used = "used"
 )
 
-// WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
-// (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
-// estimate. If no node responds, settling takes up to three seconds. It then continues in the background, which is logged
-// and is not an error. Call [Client.Close] before the process exits.
+// WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs,
+// the reservation is renewed at a third of ttl (0: one minute). It is settled when work returns or
+// panics, even if ctx has ended: with the usage that work has reported, or else with the estimate.
+// If no node responds, settling takes up to three seconds. It then continues in the background,
+// which is logged and is not an error. Call [Client.Close] before the process exits.
 //
-// The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
-// A degraded reservation that is allowed calls work, but counts nothing.
+// The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the
+// error joins its error and that of settling. A degraded reservation that is allowed calls work,
+// but counts nothing.
 //
 // With r.Queue or r.MaxWait, it first waits as [Client.Wait] does. The ttl starts at the grant.
 func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Duration, work func(s *Scope) error) (d *Decision, err error) {
@@ -84,7 +87,8 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	return d, work(s)
 }
 
-// reserveOnce makes one reservation, without waiting. Like Decide, it returns denials and outages as a Decision.
+// reserveOnce makes one reservation, without waiting. Like Decide, it returns denials and outages
+// as a Decision.
 func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outcome, error) {
 	reserve.progress = &progress{key: cmp.Or(r.IdempotencyKey, generateKey())}
 	res, err := c.open(ctx, reserve, r.Amounts)
@@ -95,8 +99,8 @@ func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outc
 	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: reserve.granter, strict: reserve.strict}, nil
 }
 
-// Scope is a reservation in use. Any goroutine may report usage until the function that received the Scope returns.
-// An invalid report is ignored, and makes WithReservation return an error.
+// Scope is a reservation in use. Any goroutine may report usage until the function that received
+// the Scope returns. An invalid report is ignored, and makes WithReservation return an error.
 type Scope struct {
 	Decision Decision // the decision that allowed the work
 
@@ -119,10 +123,12 @@ func newScope(d Decision, r Request) *Scope {
 	return s
 }
 
-// Report sets the total usage so far of a single limit. Usage that a renewal has already recorded is not refunded.
+// Report sets the total usage so far of a single limit. Usage that a renewal has already recorded
+// is not refunded.
 func (s *Scope) Report(total int64) { s.ReportAmounts(map[string]int64{used: total}) }
 
-// ReportAmounts is Report for named amounts. An amount that is never reported is settled with its estimate.
+// ReportAmounts is Report for named amounts. An amount that is never reported is settled with its
+// estimate.
 func (s *Scope) ReportAmounts(totals map[string]int64) {
 	if s.Decision.Degraded {
 		return
@@ -148,8 +154,8 @@ func (s *Scope) misuse() error {
 	return s.invalid
 }
 
-// beyond returns, for each amount, how far the reported usage exceeds the usage in the map counted. If final is true, an amount that was never reported
-// uses its estimate.
+// beyond returns, for each amount, how far the reported usage exceeds the usage in the map counted.
+// If final is true, an amount that was never reported uses its estimate.
 func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,8 +170,8 @@ func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
 	return rest
 }
 
-// lease tracks the reservation behind a Scope, and the usage that the nodes have recorded for it. It is owned by the renewing goroutine, and
-// afterwards by the goroutine that settles.
+// lease tracks the reservation behind a Scope, and the usage that the nodes have recorded for it.
+// It is owned by the renewing goroutine, and afterwards by the goroutine that settles.
 type lease struct {
 	client  *Client
 	scope   *Scope
@@ -179,7 +185,8 @@ type lease struct {
 	pending map[string]int64 // usage of an unconfirmed renewal, which must be repeated unchanged; nil if there is none
 	ended   bool             // a node has rejected a renewal
 
-	// These fields are set by the first attempt to settle. After that, nothing is renewed, and retries repeat each call unchanged.
+	// These fields are set by the first attempt to settle. After that, nothing is renewed, and
+	// retries repeat each call unchanged.
 	rest      map[string]int64 // the usage that is not recorded yet
 	settling  map[string]int64 // the part of l.rest that the settlement reports; nil once it is settled
 	chargeKey string
@@ -209,8 +216,9 @@ func (l *lease) renew(ctx context.Context) {
 	}
 }
 
-// finish waits for a running renewal, and then settles the reservation. If that takes longer than exitWithin, finish returns and the settlement continues
-// in the background. No call is canceled, because its outcome would then be unknown.
+// finish waits for a running renewal, and then settles the reservation. If that takes longer than
+// exitWithin, finish returns and the settlement continues in the background. No call is canceled,
+// because its outcome would then be unknown.
 func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 	var err error // the goroutine owns err and l until done is closed
 	done := make(chan struct{})
@@ -240,7 +248,8 @@ func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 		return err
 	})
 	l.client.cfg.Logger.Warn("a settlement continues in the background", "limit", l.request.Limit, "err", cause)
-	// The settlement continues in the background, so report no error. A caller might react to one by charging the usage, which would count it twice.
+	// The settlement continues in the background, so report no error. A caller might react to one
+	// by charging the usage, which would count it twice.
 	return nil
 }
 
@@ -254,9 +263,10 @@ func (l *lease) settle(ctx context.Context) error {
 	return err
 }
 
-// settleOnce makes one attempt to settle, resuming where the previous attempt failed. A pending renewal is repeated first, because only its response
-// has the reservation's current ID. If the last attempt gets no such response, it settles the old ID with the renewal's usage, which counts once
-// whether or not the renewal was applied, and charges the remaining usage separately.
+// settleOnce makes one attempt to settle, resuming where the previous attempt failed. A pending
+// renewal is repeated first, because only its response has the reservation's current ID. If the
+// last attempt gets no such response, it settles the old ID with the renewal's usage, which counts
+// once whether or not the renewal was applied, and charges the remaining usage separately.
 func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	if l.rest == nil {
 		if l.pending != nil {
@@ -292,8 +302,8 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	return l.charge(ctx, l.rest, l.chargeKey)
 }
 
-// sendSettlement settles the reservation, and returns the HTTP status on success. For a strict limit, it returns errUnconfirmed until the settlement
-// has been applied.
+// sendSettlement settles the reservation, and returns the HTTP status on success. For a strict
+// limit, it returns errUnconfirmed until the settlement has been applied.
 func (l *lease) sendSettlement(ctx context.Context, usage map[string]int64) (status int, err error) {
 	settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(usage), failover: true, first: l.granter, progress: &progress{strict: l.strict}}
 	got, err := ask(ctx, l.client, settlement, func(resp *http.Response, s *api.Settled) bool {
@@ -313,8 +323,9 @@ func (l *lease) deduct() {
 	}
 }
 
-// isForgotten reports whether err says that a reservation expired too long ago for the nodes to remember it. Unlike a reservation that was lost in a
-// crash, it may have been renewed, so its usage may have counted.
+// isForgotten reports whether err says that a reservation expired too long ago for the nodes to
+// remember it. Unlike a reservation that was lost in a crash, it may have been renewed, so its
+// usage may have counted.
 func isForgotten(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
 	return ok && refused.Status == http.StatusGone && refused.Code == api.CodeReservationExpired

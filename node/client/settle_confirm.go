@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// confirmLater follows up on a settlement that got 202, which means that the node did not know the reservation yet. It repeats the settlement in the
-// background until a node confirms it. If a node reports the reservation as lost, it charges the usage instead.
+// confirmLater follows up on a settlement that got 202, which means that the node did not know the
+// reservation yet. It repeats the settlement in the background until a node confirms it. If a node
+// reports the reservation as lost, it charges the usage instead.
 func (l *lease) confirmLater(ctx context.Context, usage map[string]int64) {
 	if !hasUsage(usage) {
 		return
@@ -22,7 +23,8 @@ func (l *lease) confirmLater(ctx context.Context, usage map[string]int64) {
 		case isForgotten(err):
 			return fmt.Errorf("the usage %v of %s may have counted, so it is not charged: %w", usage, l.request.Limit, err)
 		case hasStatus(err, http.StatusGone):
-			// The charge is a separate job with a shorter lifetime, so its retries end before the nodes forget the idempotency key.
+			// The charge is a separate job with a shorter lifetime, so its retries end before the
+			// nodes forget the idempotency key.
 			backlog.add(func() error { return l.charge(ctx, usage, key) })
 			return nil
 		case err == nil && status == http.StatusAccepted:

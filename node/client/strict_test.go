@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/client"
 )
 
-// undecided is a fake node that waits three seconds for a coordinator, and then responds that the request is undecided.
+// undecided is a fake node that waits three seconds for a coordinator, and then responds that the
+// request is undecided.
 func undecided(r *http.Request) (*http.Response, error) {
 	select {
 	case <-r.Context().Done():

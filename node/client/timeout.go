@@ -69,9 +69,10 @@ func (c call) namesReservation() bool { return c.operation() == "settle" || c.op
 
 func (c call) takes() bool { return c.operation() == "take" || c.operation() == "reserve" }
 
-// sendInTime sends a call with the timeout that its limit needs. The call announces the client's timeout in a header. If a strict limit needs a longer
-// one, the node responds with 428 without applying the call, which is then repeated. That response is also how the client learns that a limit is strict,
-// so a take announces the short probeTimeout even if Config.Timeout is set.
+// sendInTime sends a call with the timeout that its limit needs. The call announces the client's
+// timeout in a header. If a strict limit needs a longer one, the node responds with 428 without
+// applying the call, which is then repeated. That response is also how the client learns that a
+// limit is strict, so a take announces the short probeTimeout even if Config.Timeout is set.
 func (c *Client) sendInTime(ctx context.Context, n *node, call call) (*http.Response, []byte, error) {
 	if !c.adaptive && !call.takes() {
 		return c.send(ctx, n, call, c.cfg.Timeout, 0)
@@ -95,7 +96,8 @@ func (c *Client) sendInTime(ctx context.Context, n *node, call call) (*http.Resp
 	return c.sendAsAsked(ctx, n, call, timeout)
 }
 
-// sendAsAsked sends a call. The parameter asked is the timeout that a node has requested for it, or 0 if none has.
+// sendAsAsked sends a call. The parameter asked is the timeout that a node has requested for it, or
+// 0 if none has.
 func (c *Client) sendAsAsked(ctx context.Context, n *node, call call, asked time.Duration) (*http.Response, []byte, error) {
 	if asked == 0 && c.adaptive {
 		return c.send(ctx, n, call, c.cfg.Timeout, c.cfg.Timeout)
@@ -128,9 +130,10 @@ func (e timeoutError) Error() string { return fmt.Sprintf("no response within %v
 // timeoutSlices is the number of consecutive timers that make up one timeout. See withRunningTimeout.
 const timeoutSlices = 5
 
-// withRunningTimeout is like context.WithTimeout, but mostly ignores time in which this process is paused, as when its container is throttled. A
-// pause of any length uses up only one of timeoutSlices timers, so the response of a healthy node is still read afterwards. When the time is up,
-// extension, which may be nil, can add to it.
+// withRunningTimeout is like context.WithTimeout, but mostly ignores time in which this process is
+// paused, as when its container is throttled. A pause of any length uses up only one of
+// timeoutSlices timers, so the response of a healthy node is still read afterwards. When the time
+// is up, extension, which may be nil, can add to it.
 func withRunningTimeout(parent context.Context, timeout time.Duration, extension func(time.Duration) time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	slice := timeout / timeoutSlices

@@ -13,19 +13,24 @@ import (
 	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
-// firstBackoff is how soon a queued request is retried in an outage. The delay then doubles, up to a second.
+// firstBackoff is how soon a queued request is retried in an outage. The delay then doubles, up to
+// a second.
 const firstBackoff = 50 * time.Millisecond
 
-// Wait waits until the request is allowed, to pace outbound calls. It returns the denial at once if waiting cannot help, or if the
-// wait would exceed 24 days or r.MaxWait, or pass the deadline of ctx. If ctx is canceled, the error wraps that of ctx.
+// Wait waits until the request is allowed, to pace outbound calls. It returns the denial at once if
+// waiting cannot help, or if the wait would exceed 24 days or r.MaxWait, or pass the deadline of
+// ctx. If ctx is canceled, the error wraps that of ctx.
 //
 // Without r.Queue it repeats Decide, so callers are not served in order. Jitter spreads their retries.
 //
-// With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues respond. It retries outages, and never fails open.
-// At the deadline the node decides, which takes a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
+// With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues
+// respond. It retries outages, and never fails open. At the deadline the node decides, which takes
+// a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
 //
-// Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not wait until other keys are served, but it needs a free
-// connection to ask. So if many keys reach their deadline together, Wait can return many round trips late, even with a grant. For a hard limit, cancel ctx.
+// Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not
+// wait until other keys are served, but it needs a free connection to ask. So if many keys reach
+// their deadline together, Wait can return many round trips late, even with a grant. For a hard
+// limit, cancel ctx.
 func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -48,7 +53,8 @@ type outcome struct {
 	node   *node      // the node that decided a queued request
 }
 
-// wait repeats a take or a reservation until it is allowed or its time is up. The function poll makes the call once, without a queue.
+// wait repeats a take or a reservation until it is allowed or its time is up. The function poll
+// makes the call once, without a queue.
 func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (outcome, error) {
 	if r.Queue != nil {
 		return c.waitInQueue(ctx, r, plain, poll)
@@ -72,8 +78,8 @@ func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (o
 	}
 }
 
-// waitInQueue implements Client.wait for a request with a Queue. Before each attempt, it needs the permission of the scheduler, which bounds the number of
-// open waits.
+// waitInQueue implements Client.wait for a request with a Queue. Before each attempt, it needs the
+// permission of the scheduler, which bounds the number of open waits.
 func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (got outcome, err error) {
 	left := timeLeft(ctx, r.MaxWait)
 	w, err := c.newWaiter(r, plain, left)
@@ -139,7 +145,8 @@ func withoutDeadline(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-// newQueuedJob returns the scheduler's job for r. Its cost is the largest amount, because only the nodes know which amount the queue's limit counts.
+// newQueuedJob returns the scheduler's job for r. Its cost is the largest amount, because only the
+// nodes know which amount the queue's limit counts.
 func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	cost := max(1, r.Cost)
 	for _, n := range r.Amounts {
@@ -157,8 +164,9 @@ func newQueuedJob(r Request, deadline time.Time) *queuedJob {
 	}
 }
 
-// sharesOf returns names for the buckets that the queue of a group's request may belong to. Only the nodes know which key the queue's limit uses, so there
-// is one for each key, and one for a global limit.
+// sharesOf returns names for the buckets that the queue of a group's request may belong to. Only
+// the nodes know which key the queue's limit uses, so there is one for each key, and one for a
+// global limit.
 func sharesOf(r Request) []string {
 	if r.Queue.Limit == "" {
 		return nil
@@ -186,7 +194,8 @@ func (c *Client) awaitPermit(ctx context.Context, j *queuedJob) jobState {
 	return jobHeld
 }
 
-// lastDenial returns the result of a job that is no longer held and gets no further attempt. It is degraded if no node has denied the job.
+// lastDenial returns the result of a job that is no longer held and gets no further attempt. It is
+// degraded if no node has denied the job.
 func lastDenial(r Request, j *queuedJob) outcome {
 	if j.denial.Decision != nil {
 		return j.denial.clone()
@@ -206,7 +215,8 @@ func (o outcome) retryAfter() time.Duration {
 	return time.Duration(max(o.RetryAfterMS, 1)) * time.Millisecond
 }
 
-// withJitter lengthens a delay at random, so that waiters do not return together. It returns false if the delay would use up the time left.
+// withJitter lengthens a delay at random, so that waiters do not return together. It returns false
+// if the delay would use up the time left.
 func withJitter(delay, left time.Duration) (time.Duration, bool) {
 	spare := left - delay
 	if spare <= 0 {
@@ -215,7 +225,8 @@ func withJitter(delay, left time.Duration) (time.Duration, bool) {
 	return delay + rand.N(min(delay/5+20*time.Millisecond, time.Second, spare/2+1)), true
 }
 
-// timeLeft returns a function that counts down to the deadline of ctx or the end of maxWait, whichever comes first.
+// timeLeft returns a function that counts down to the deadline of ctx or the end of maxWait,
+// whichever comes first.
 func timeLeft(ctx context.Context, maxWait time.Duration) func() time.Duration {
 	began := time.Now()
 	if maxWait == 0 {

@@ -12,8 +12,9 @@ import (
 	"testing"
 )
 
-// adviceCases returns configs that each cause one error or warning. «…» marks the text that a snippet from the message replaces, or that is deleted if
-// the message says "remove". If other text must be deleted, ‹…› marks it.
+// adviceCases returns configs that each cause one error or warning. «…» marks the text that a
+// snippet from the message replaces, or that is deleted if the message says "remove". If other text
+// must be deleted, ‹…› marks it.
 func adviceCases() (cases []string) {
 	for _, settings := range []string{
 		"capacity: 100, «»",
@@ -180,7 +181,8 @@ func TestFollowingTheAdviceFixesTheConfig(t *testing.T) {
 	}
 }
 
-// adviceInSource returns the string literals of this package that offer a snippet, or advise removing a setting.
+// adviceInSource returns the string literals of this package that offer a snippet, or advise
+// removing a setting.
 func adviceInSource(t *testing.T) (formats []string) {
 	advice := regexp.MustCompile("`.+`| remove it")
 	paths, _ := filepath.Glob("*.go")

@@ -19,7 +19,8 @@ func (r *reader) chains(list []limitSchema, defs []crdt.Definition) {
 	}
 }
 
-// failSet reports an error from crdt.NewSet. An error about a spending chain is reported at the line that causes it.
+// failSet reports an error from crdt.NewSet. An error about a spending chain is reported at the
+// line that causes it.
 func (r *reader) failSet(err error, list []limitSchema, groups mapping[[]at[string]]) {
 	var invalid interface {
 		InvalidChain() (limit, group, reason string)

@@ -58,13 +58,15 @@ func claimsOf(d *crdt.Definition) []string {
 	return slices.Compact(names)
 }
 
-// hasSeveralIssuers reports whether the issuers differ by more than their scheme and a final slash, as the two spellings of Google's do.
+// hasSeveralIssuers reports whether the issuers differ by more than their scheme and a final slash,
+// as the two spellings of Google's do.
 func hasSeveralIssuers(cfg *JWT) bool {
 	plain := func(issuer string) string { return strings.TrimSuffix(strings.TrimPrefix(issuer, "https://"), "/") }
 	return slices.ContainsFunc(cfg.Issuers, func(issuer string) bool { return plain(issuer) != plain(cfg.Issuers[0]) })
 }
 
-// namesIssuer reports whether a limit has the issuer in its key, or lists issuers in each of its when conditions.
+// namesIssuer reports whether a limit has the issuer in its key, or lists issuers in each of its
+// when conditions.
 func namesIssuer(d *crdt.Definition) bool {
 	isIssuer := func(name string) bool { return name == "iss" || name == "/iss" }
 	acceptsAny := func(c crdt.Condition) bool {
@@ -77,8 +79,9 @@ func namesIssuer(d *crdt.Definition) bool {
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
 
-// nestedReading returns the JSON Pointer that a claim's name would mean in other products, such as /a/b for a.b, $.a.b or a/b. It returns "" for a
-// plain name, a pointer, and a name in a namespace, such as https://app.example/roles.
+// nestedReading returns the JSON Pointer that a claim's name would mean in other products, such as
+// /a/b for a.b, $.a.b or a/b. It returns "" for a plain name, a pointer, and a name in a namespace,
+// such as https://app.example/roles.
 func nestedReading(name string) string {
 	hasDot, hasSlash := strings.Contains(name, "."), strings.Contains(name, "/")
 	if hasDot == hasSlash || strings.HasPrefix(name, "/") || strings.Contains(name, ":") {
@@ -87,8 +90,8 @@ func nestedReading(name string) string {
 	return "/" + strings.ReplaceAll(strings.TrimPrefix(name, "$."), ".", "/")
 }
 
-// claimSpec returns the part of a key setting that selects a claim. The name is escaped, because claim names may be URLs, which contain the separators
-// of a key setting.
+// claimSpec returns the part of a key setting that selects a claim. The name is escaped, because
+// claim names may be URLs, which contain the separators of a key setting.
 func (r *reader) claimSpec(name at[string], path string) string {
 	if err := crdt.CheckClaim(name.value); name.good && err != nil {
 		r.fail(name.pos, "%s.claim: invalid name %q; %v", path, name.value, err)

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// failByRule reports something that releases accept. It is an error if the file's level enforces the rule, and otherwise one of Config.LevelWarnings.
+// failByRule reports something that releases accept. It is an error if the file's level enforces
+// the rule, and otherwise one of Config.LevelWarnings.
 func (r *reader) failByRule(rule compat.Rule, pos position, format string, args ...any) {
 	if rule.RejectedAt(r.level) {
 		r.fail(pos, format, args...)
@@ -17,11 +18,13 @@ func (r *reader) failByRule(rule compat.Rule, pos position, format string, args 
 	r.levelWarnings = append(r.levelWarnings, r.say(pos, "warning: %s. Compatibility level %d rejects this", fmt.Sprintf(format, args...), rule))
 }
 
-// LevelWarnings describes what is valid in the file, but would make a node at compatibility level 2 reject it. It leaves out Mistakes, which are
-// among the warnings of Read. A node does not log these warnings, so that an upgrade adds none to its log.
+// LevelWarnings describes what is valid in the file, but would make a node at compatibility level 2
+// reject it. It leaves out Mistakes, which are among the warnings of Read. A node does not log
+// these warnings, so that an upgrade adds none to its log.
 func (c *Config) LevelWarnings() []string { return slices.Clone(c.levelWarnings) }
 
-// checkHostBits reports a network with bits beyond its prefix, which usually means that the length has lost a digit.
+// checkHostBits reports a network with bits beyond its prefix, which usually means that the length
+// has lost a digit.
 func (r *reader) checkHostBits(a at[string], path string) {
 	network, err := netip.ParsePrefix(a.value)
 	if err == nil && network != network.Masked() {
@@ -30,5 +33,6 @@ func (r *reader) checkHostBits(a at[string], path string) {
 	}
 }
 
-// lacksVoters reports whether a node would join others and vote, without knowing how many voters there are.
+// lacksVoters reports whether a node would join others and vote, without knowing how many voters
+// there are.
 func (c *Config) lacksVoters() bool { return len(c.Join) > 0 && !c.NoVote && c.Voters == 0 }

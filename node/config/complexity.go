@@ -7,15 +7,17 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Limits on the complexity of a config file. A running node parses the file whenever it changes, and the parser's cost grows with the square of the
-// nesting depth and of the number of entries. Without these limits, 100 kB of "[" took 5 GB, and 160 kB of lines with only "k:" took a minute.
+// Limits on the complexity of a config file. A running node parses the file whenever it changes,
+// and the parser's cost grows with the square of the nesting depth and of the number of entries.
+// Without these limits, 100 kB of "[" took 5 GB, and 160 kB of lines with only "k:" took a minute.
 const (
 	maxDepth   = 32      // the deepest real setting, an Envoy rule, has 7 levels
 	maxEntries = 4_000   // per list or mapping; the longest real ones have 1,000 limits or 1,000 groups
 	maxSigns   = 200_000 // commas, colons, brackets and lines; a file with 1,000 limits and 1,000 groups has 60,000
 )
 
-// tokenize splits a file into YAML tokens. If the file exceeds a complexity limit, it returns a message (tooMuch) and the position at which that happened.
+// tokenize splits a file into YAML tokens. If the file exceeds a complexity limit, it returns a
+// message (tooMuch) and the position at which that happened.
 func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 	signs, line := 0, 1 // count before lexing, because the lexer allocates 250 bytes for each sign
 	for i := range len(text) {
@@ -51,8 +53,9 @@ type sizes struct {
 	block        map[int]int // for each column, the number of lines that began in it since a line began further left
 }
 
-// add processes the next token. It returns the token's nesting depth, and the number of entries that its list or mapping has so far. The depth is the
-// sum of the open brackets, the dashes on the current line (as in "- - -"), and the indentation level.
+// add processes the next token. It returns the token's nesting depth, and the number of entries
+// that its list or mapping has so far. The depth is the sum of the open brackets, the dashes on the
+// current line (as in "- - -"), and the indentation level.
 func (s *sizes) add(t *token.Token) (deep, entries int) {
 	column := t.Position.Column
 	if t.Position.Line != s.line && t.Type != token.CommentType {

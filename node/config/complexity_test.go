@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A running node parses every change of its file, and must survive any content. The test measures allocations, because time depends on the machine. The
-// inputs that used to take a minute or crash the node allocated gigabytes.
+// A running node parses every change of its file, and must survive any content. The test measures
+// allocations, because time depends on the machine. The inputs that used to take a minute or crash
+// the node allocated gigabytes.
 func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)

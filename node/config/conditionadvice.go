@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// expressionMistake is a form of regular expression that is valid, but does not do what its author expects.
+// expressionMistake is a form of regular expression that is valid, but does not do what its author
+// expects.
 type expressionMistake struct {
 	form   *regexp.Regexp
 	advice string
@@ -30,7 +31,8 @@ var (
 	commonMethods = strings.Fields("CONNECT DELETE GET HEAD OPTIONS PATCH POST PUT TRACE")
 )
 
-// adviseOnCondition warns about values that probably never match, or that exempt more than was intended.
+// adviseOnCondition warns about values that probably never match, or that exempt more than was
+// intended.
 func (r *reader) adviseOnCondition(c *crdt.Condition, pos position, path string, exempts bool) {
 	check := func(field string, sources []string, mistakes ...expressionMistake) {
 		for _, source := range sources {

@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// conditionSchema is one entry of when or unless. Its fields keep their nodes, so that an empty field can be told from an absent one.
+// conditionSchema is one entry of when or unless. Its fields keep their nodes, so that an empty
+// field can be told from an absent one.
 type conditionSchema struct {
 	position
 	Method lenient[valueList]    `yaml:"method" items:"1..64" doc:"HTTP method. 'GET' does not include 'HEAD'."`
@@ -29,7 +30,8 @@ type conditionSchema struct {
 
 type valueList = oneOrMore[at[string]]
 
-// headerSchema stands for the two forms of header, query and cookie: a valueList of names, or a mapping from names to matcherLists.
+// headerSchema stands for the two forms of header, query and cookie: a valueList of names, or a
+// mapping from names to matcherLists.
 type headerSchema struct{}
 
 // conditions reads when or unless.
@@ -90,7 +92,8 @@ func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition)
 	return out
 }
 
-// values reads a value or a list of values, and returns their canonical forms, sorted. n is nil if the file does not have the setting.
+// values reads a value or a list of values, and returns their canonical forms, sorted. n is nil if
+// the file does not have the setting.
 func (r *reader) values(n ast.Node, path string, canonical func(at[string]) (string, error)) (all []string) {
 	if n == nil {
 		return nil
@@ -116,7 +119,8 @@ func (r *reader) values(n ast.Node, path string, canonical func(at[string]) (str
 	return slices.Compact(all)
 }
 
-// pathSeparator matches the end of a path and the start of the next, in a list that lacks its brackets or its commas.
+// pathSeparator matches the end of a path and the start of the next, in a list that lacks its
+// brackets or its commas.
 var pathSeparator = regexp.MustCompile(`[,;\s]+/|,\s+`)
 
 // pathPattern returns a pattern decoded, and without empty segments.

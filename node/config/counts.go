@@ -23,7 +23,8 @@ var amountName = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
 // maxAmountName is the longest name of an amount that nodes of all releases can receive.
 const maxAmountName = 57
 
-// Values of crdt.Settings.UnknownWords that no release implements. Every node answers 501 for such a limit.
+// Values of crdt.Settings.UnknownWords that no release implements. Every node answers 501 for such
+// a limit.
 const (
 	unsupportedCounts   = "counts"
 	unsupportedInFlight = "in_flight=invalid"
@@ -33,8 +34,8 @@ func answers501(d *crdt.Definition) string {
 	return "Until this is fixed, every request to limit " + d.Name + " returns 501"
 }
 
-// inFlight reads whether the limit is a concurrency limit. It returns false if in_flight is invalid or false, and the limit has no refill_rate or window
-// either.
+// inFlight reads whether the limit is a concurrency limit. It returns false if in_flight is invalid
+// or false, and the limit has no refill_rate or window either.
 func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usable bool) {
 	path += ".in_flight"
 	if !l.InFlight.isSet() || l.RefillRate.set || l.Window.set {
@@ -76,8 +77,8 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// amount reads the name of the amount in the setting counts. The name is stored in lower case, because the names of request parameters are
-// case-insensitive.
+// amount reads the name of the amount in the setting counts. The name is stored in lower case,
+// because the names of request parameters are case-insensitive.
 func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	c := keyword(l.Counts.decode(r, path))
 	switch _, key := r.called[c.value]; {
@@ -96,14 +97,15 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// isParameterName reports whether a request parameter has this name, so that an amount cannot have it. The exception is "tokens", which is a parameter and
-// also a valid name for an amount.
+// isParameterName reports whether a request parameter has this name, so that an amount cannot have
+// it. The exception is "tokens", which is a parameter and also a valid name for an amount.
 func isParameterName(name string) bool {
 	return name != "tokens" && slices.Contains(reserved, name) || name == "capacity" || name == "refill_rate"
 }
 
-// sizedBy reads sized_by, which lets callers choose the capacity and the rate. The values in the file become the maximums that a caller may request. The
-// rate moves to MaxRate, because a node that does not know this setting must not refill the limit's buckets.
+// sizedBy reads sized_by, which lets callers choose the capacity and the rate. The values in the
+// file become the maximums that a caller may request. The rate moves to MaxRate, because a node
+// that does not know this setting must not refill the limit's buckets.
 func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	by := l.SizedBy
 	switch {
@@ -117,7 +119,8 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// exempt reads the addresses that a limit does not apply to. They are matched against bucket keys, so the limit must be keyed by IP address.
+// exempt reads the addresses that a limit does not apply to. They are matched against bucket keys,
+// so the limit must be keyed by IP address.
 func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 	if len(l.Exempt) == 0 {
 		return

@@ -22,7 +22,8 @@ func (r *reader) envoyHeaders(in *envoyRuleSchema, path string) (names []string)
 	return names
 }
 
-// envoyAttributes warns about limits whose conditions or key need an entry that the rule does not declare.
+// envoyAttributes warns about limits whose conditions or key need an entry that the rule does not
+// declare.
 func (r *reader) envoyAttributes(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.Definition, path string) {
 	for i := range limits {
 		d := &limits[i]
@@ -68,7 +69,8 @@ func (r *EnvoyRule) declares(name string) bool {
 		slices.ContainsFunc(r.Headers, func(header string) bool { return strings.EqualFold(header, name) })
 }
 
-// dividesByAddress reports whether the client address is the only entry whose values have separate buckets.
+// dividesByAddress reports whether the client address is the only entry whose values have separate
+// buckets.
 func (r *EnvoyRule) dividesByAddress() bool {
 	open := slices.DeleteFunc(slices.Clone(r.Match), func(e EnvoyEntry) bool { return e.Value != "" || e.Shared })
 	return len(open) == 1 && open[0].Key == "remote_address"

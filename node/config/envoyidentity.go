@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// envoyIdentity warns about limits whose claims or address conditions need an entry that the rule does not declare.
+// envoyIdentity warns about limits whose claims or address conditions need an entry that the rule
+// does not declare.
 func (r *reader) envoyIdentity(in *envoyRuleSchema, rule *EnvoyRule, c *Config, path string) {
 	var limits []*crdt.Definition
 	for i := range c.Limits {
@@ -41,8 +42,9 @@ func (r *EnvoyRule) declaresClaimKey(d *crdt.Definition) bool {
 	return false
 }
 
-// positionalKeys returns the names of the parts of a limit's key that Envoy must send as descriptor entries. If the key has a claim, the claims come
-// from the token and the address from remote_address, so those parts are left out.
+// positionalKeys returns the names of the parts of a limit's key that Envoy must send as descriptor
+// entries. If the key has a claim, the claims come from the token and the address from
+// remote_address, so those parts are left out.
 func positionalKeys(d *crdt.Definition) (needed []string) {
 	names, _ := d.KeyNames()
 	if !hasClaimKey(d) {

@@ -37,8 +37,8 @@ func (r *EnvoyRule) Covers(other *EnvoyRule) bool {
 	return (r.Prefix || !other.Prefix) && slices.EqualFunc(r.Match, match, func(ours, theirs EnvoyEntry) bool { return ours.Covers(theirs) })
 }
 
-// matchWildcards reports whether value matches a pattern in which * stands for any run of bytes. The leftmost occurrence of each literal part
-// is always the best choice, so it never backtracks.
+// matchWildcards reports whether value matches a pattern in which * stands for any run of bytes.
+// The leftmost occurrence of each literal part is always the best choice, so it never backtracks.
 func matchWildcards(pattern, value string) bool {
 	literal, pattern, more := strings.Cut(pattern, "*")
 	if !more {

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/fallback"
 )
 
-// This test is not in package fallback, because its imports would then be in the go.sum of every program that uses the client.
-// The JavaScript and Python clients are tested with the same table.
+// This test is not in package fallback, because its imports would then be in the go.sum of every
+// program that uses the client. The JavaScript and Python clients are tested with the same table.
 func TestFallbackRatesAreReadAsInTheConfig(t *testing.T) {
 	file, err := os.ReadFile("../client/testdata/fallback.json")
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// synonyms lists what other rate limiters call the settings of a limit, in lower case and without separators.
+// synonyms lists what other rate limiters call the settings of a limit, in lower case and without
+// separators.
 var synonyms = map[string][]string{
 	"capacity": {
 		"burst", "burstsize", "maxburst", "bucketcapacity", "bucketsize", "size",
@@ -23,8 +24,8 @@ var synonyms = map[string][]string{
 	"exempt":      {"allowlist", "whitelist", "ignoreip"},
 }
 
-// fieldHint returns a remark on what an unknown field probably stands for, or "". The mapping at path accepts the fields in known, and has
-// those in given.
+// fieldHint returns a remark on what an unknown field probably stands for, or "". The mapping at
+// path accepts the fields in known, and has those in given.
 func fieldHint(field string, known []string, given []*ast.MappingValueNode, path string) string {
 	meant := limitSetting(field)
 	if meant == "refill_rate" && slices.ContainsFunc(given, excludesRefillRate) {

@@ -8,8 +8,8 @@ import (
 
 const notForwarded = "describes the client's connection or body, so proxies do not forward it to a check; use another header, unless only middleware applies this limit"
 
-// unforwarded explains, for each header that a shipped proxy file cannot pass to a check, what to do instead. The tests of those files compare
-// it with the real proxies.
+// unforwarded explains, for each header that a shipped proxy file cannot pass to a check, what to
+// do instead. The tests of those files compare it with the real proxies.
 var unforwarded = map[string]string{
 	"Upgrade":             "is not forwarded to a check by Traefik; to match WebSocket handshakes behind any proxy, use `header: Sec-WebSocket-Key`",
 	"Connection":          notForwarded,
@@ -30,7 +30,8 @@ func (r *reader) forwardedHeader(pos position, name, path string) {
 	}
 }
 
-// forwardedConditions is forwardedHeader for the headers of when or unless. pos is called only if there are any.
+// forwardedConditions is forwardedHeader for the headers of when or unless. pos is called only if
+// there are any.
 func (r *reader) forwardedConditions(pos func() position, conditions []crdt.Condition, path string) {
 	for _, c := range conditions {
 		for _, h := range c.Headers {

@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// JSONSchema returns a JSON Schema (draft 2020-12) of the config file, for completion and validation in editors. It covers names, types and
-// ranges. Only Parse checks rules that involve several settings, and the ranges of values that are written as strings.
+// JSONSchema returns a JSON Schema (draft 2020-12) of the config file, for completion and
+// validation in editors. It covers names, types and ranges. Only Parse checks rules that involve
+// several settings, and the ranges of values that are written as strings.
 func JSONSchema() []byte {
 	root := objectSchema(reflect.TypeFor[fileSchema]())
 	maps.Copy(root, jsonSchema{

@@ -33,7 +33,8 @@ func compiledSchema(t *testing.T) *jsonschema.Schema {
 	return schema
 }
 
-// bareAddress matches an unquoted HOST:PORT in a flow sequence. It is a string in YAML, but this parser decodes it as a mapping.
+// bareAddress matches an unquoted HOST:PORT in a flow sequence. It is a string in YAML, but this
+// parser decodes it as a mapping.
 var bareAddress = regexp.MustCompile(`(\[|, )([\w.-]+:\d+)`)
 
 func decodeYAML(t *testing.T, text string) (doc any) {
@@ -56,7 +57,8 @@ func TestConfigsInTheRepositoryMatchTheSchema(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// Release tests use this unsupported setting on purpose. It gets a warning, and the schema rejects it.
+			// Release tests use this unsupported setting on purpose. It gets a warning, and the
+			// schema rejects it.
 			configs[path] = strings.ReplaceAll(string(text), "{input: 1, output: 4}", "tokens")
 		}
 	}

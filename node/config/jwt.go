@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and conditions. Without any source of keys or
-// VerifiedByGateway, the keys of each of Issuers are found by OpenID discovery.
+// JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and
+// conditions. Without any source of keys or VerifiedByGateway, the keys of each of Issuers are
+// found by OpenID discovery.
 type JWT struct {
 	KeysURL  Secret   // the URL of a JSON Web Key Set, which may contain a credential; "" if there is none
 	KeysFile string   // the path of a JSON Web Key Set; "" if there is none
@@ -27,7 +28,8 @@ type JWT struct {
 	VerifiedByGateway bool // signatures are not checked, so no keys are needed
 }
 
-// jwt reads the section jwt, and checks that the limits which use claims have it. It never calls the issuer.
+// jwt reads the section jwt, and checks that the limits which use claims have it. It never calls
+// the issuer.
 func (r *reader) jwt(f *fileSchema, limits []crdt.Definition) *JWT {
 	section := f.JWT
 	if section == nil {
@@ -161,7 +163,8 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 	if !name.good || r.noSecrets && variableName.MatchString(name.value) {
 		return nil
 	}
-	// The messages do not quote the setting: a user may have written the secret itself there, and it can look like a variable name.
+	// The messages do not quote the setting: a user may have written the secret itself there, and
+	// it can look like a variable name.
 	value := env(name.value)
 	if !variableName.MatchString(name.value) || value == "" {
 		r.fail(name.pos, "jwt.secret_env: this environment variable is empty or not set; name the one that holds the secret, and keep the secret itself out of the file")
@@ -179,7 +182,8 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 // notOneValue matches a setting that has a comma, or is a variable.
 var notOneValue = regexp.MustCompile(`,|^\$\{?\w+\}?$`)
 
-// accepted reads the values of issuer or audience. An empty setting is an error, because it would accept every token.
+// accepted reads the values of issuer or audience. An empty setting is an error, because it would
+// accept every token.
 func (r *reader) accepted(list oneOrMore[at[string]], section position, path string) (values []string) {
 	for _, a := range list {
 		if a.good && a.value != "" {

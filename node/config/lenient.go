@@ -9,13 +9,15 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
-// The first release accepted any value for counts, in_flight and the entries of a plan, as it did not implement them. Its configs must
-// still start, so a mistake in these settings is a warning, and the setting then behaves as it did in that release.
-// From compatibility level 2 on, such a mistake is an error.
-// Each mistake names the setting that it affects, so that a node can reject the file if that setting has a working value.
+// The first release accepted any value for counts, in_flight and the entries of a plan, as it did
+// not implement them. Its configs must still start, so a mistake in these settings is a warning,
+// and the setting then behaves as it did in that release. From compatibility level 2 on, such a
+// mistake is an error.
+// Each mistake names the setting that it affects, so that a node can reject the file if that
+// setting has a working value.
 
-// lenient is a setting whose mistakes are not reported when the file is decoded. The code that interprets it decides what they mean.
-// Conditions use it too, and report their mistakes as errors.
+// lenient is a setting whose mistakes are not reported when the file is decoded. The code that
+// interprets it decides what they mean. Conditions use it too, and report their mistakes as errors.
 type lenient[T any] struct {
 	node ast.Node // nil: the file does not have the setting
 }
@@ -42,7 +44,8 @@ func (l *lenient[T]) decode(r *reader, path string) (value T) {
 	return value
 }
 
-// ignore records a mistake in a setting, and warns of it. The parameter consequence is a sentence to append to the warning, and may be empty.
+// ignore records a mistake in a setting, and warns of it. The parameter consequence is a sentence
+// to append to the warning, and may be empty.
 func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
 	if compat.IgnoredValue.RejectedAt(r.level) {
 		r.fail(p.position, "%s", p.text)
@@ -62,8 +65,8 @@ func (r *reader) ignoreIfEmpty(section string, in mistake.Setting) {
 	}
 }
 
-// tolerate calls the function read. Any errors that it reports become warnings, and are recorded as mistakes in the given setting. tolerate returns true
-// if there were none.
+// tolerate calls the function read. Any errors that it reports become warnings, and are recorded as
+// mistakes in the given setting. tolerate returns true if there were none.
 func (r *reader) tolerate(in mistake.Setting, consequence string, read func()) bool {
 	earlier := r.problems
 	r.problems = nil

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// mustStart parses a config that has to be accepted, and checks that it gets exactly one warning that contains warning, or none for "".
+// mustStart parses a config that has to be accepted, and checks that it gets exactly one warning
+// that contains warning, or none for "".
 func mustStart(t *testing.T, text, warning string) Config {
 	t.Helper()
 	c, warnings, err := Parse("edge.yaml", []byte(text))

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// checkLockouts warns about a lockout that can never start, because a tighter limit of its group denies first and denied requests count nowhere.
+// checkLockouts warns about a lockout that can never start, because a tighter limit of its group
+// denies first and denied requests count nowhere.
 func (r *reader) checkLockouts(list []limitSchema, limits []crdt.Definition) {
 	for i := range limits {
 		d := &limits[i]
@@ -27,7 +28,8 @@ func (r *reader) checkLockouts(list []limitSchema, limits []crdt.Definition) {
 	}
 }
 
-// guards reports whether every request that d counts has to pass the limit other first, with the same cost and key.
+// guards reports whether every request that d counts has to pass the limit other first, with the
+// same cost and key.
 func guards(other, d *crdt.Definition) bool {
 	isOrdinary := !other.Shadow && !other.InFlight && other.CountWhen == nil && other.Then == ""
 	isAlike := other.Key == d.Key && other.Amount == d.Amount && d.MaxRate == crdt.Rate{}
@@ -53,7 +55,8 @@ func isTighter(tight, d *crdt.Definition) bool {
 	return rate <= d.Rate.PerSecond() && mostWithin(tight, math.SmallestNonzeroFloat32, false) < capacity
 }
 
-// periodOf returns the length of a limit's window in seconds: that of January for a month, and infinity for a lifetime or without a window.
+// periodOf returns the length of a limit's window in seconds: that of January for a month, and
+// infinity for a lifetime or without a window.
 func periodOf(d *crdt.Definition) float64 {
 	switch {
 	case d.Sliding > 0:
@@ -65,13 +68,15 @@ func periodOf(d *crdt.Definition) float64 {
 	return end.Sub(start).Seconds()
 }
 
-// dividesDay reports whether a limit's windows start with each day, and with each window of the given length.
+// dividesDay reports whether a limit's windows start with each day, and with each window of the
+// given length.
 func dividesDay(d *crdt.Definition, period float64) bool {
 	own := periodOf(d)
 	return math.Mod((24*time.Hour).Seconds(), own) == 0 && math.Mod(period, own) == 0
 }
 
-// mostWithin returns the most tokens that a limit allows within so many seconds. isAligned says that they begin with one of its windows.
+// mostWithin returns the most tokens that a limit allows within so many seconds. isAligned says
+// that they begin with one of its windows.
 func mostWithin(d *crdt.Definition, seconds float64, isAligned bool) float64 {
 	capacity := d.Capacity.Tokens()
 	switch {

@@ -20,7 +20,8 @@ type expressionSchema struct {
 	Matches lenient[valueList] `yaml:"matches" required:"true" items:"1..64" doc:"Go regular expression of up to 512 bytes. It matches any part of the text, unless it is anchored with '^' and '$'."`
 }
 
-// matchers is like values, for a setting that also accepts regular expressions. It returns the literal values and the expressions, both sorted.
+// matchers is like values, for a setting that also accepts regular expressions. It returns the
+// literal values and the expressions, both sorted.
 func (r *reader) matchers(n ast.Node, path string, canonical func(at[string]) (string, error)) (values, expressions []string) {
 	if n == nil {
 		return nil, nil
@@ -77,7 +78,8 @@ func (r *reader) expressions(n ast.Node, path string) []string {
 }
 
 var (
-	// regexpSyntax matches syntax that is common in regular expressions, but rare in literal values and paths.
+	// regexpSyntax matches syntax that is common in regular expressions, but rare in literal values
+	// and paths.
 	regexpSyntax = regexp.MustCompile(`^\^|^~\*? |\w\$$|[)*+]\$$|\(\?[a-z:]|\([^()]*\|[^()]*\)|\.\+|\\[.dwsb]|\[\^|\[[^\]]*(a-z|A-Z|a-f|0-9)[^\]]*\]|^matches:`)
 	alternation  = regexp.MustCompile(`^[A-Za-z -]+(\|[A-Za-z -]+)+$`)
 	braces       = regexp.MustCompile(`\{[^{}]*,[^{}]*\}`)
@@ -85,7 +87,8 @@ var (
 	placeholder  = regexp.MustCompile(`^(:|\{[^,]*$|<.+>$|\[[.\w]+\]$)`) // a path parameter in the syntax of a router
 )
 
-// valueLooksLikePattern reports whether the value of a header, query parameter or cookie was probably not meant literally.
+// valueLooksLikePattern reports whether the value of a header, query parameter or cookie was
+// probably not meant literally.
 func valueLooksLikePattern(f namedField, name, value string) bool {
 	headerAllowsAsterisk := name == "accept-encoding" || name == "accept-language" || name == "accept-charset" || strings.HasPrefix(name, "if-")
 	literalAsterisk := f.kind == "query" && value == "*" || f.kind == "header" && headerAllowsAsterisk
@@ -93,8 +96,8 @@ func valueLooksLikePattern(f namedField, name, value string) bool {
 		regexpSyntax.MatchString(value) || alternation.MatchString(value)
 }
 
-// pathLooksLikeExpression reports whether a path pattern contains regular expression syntax, which patterns do not support. It returns false for
-// /login.* and /**/.*, which are plausible patterns.
+// pathLooksLikeExpression reports whether a path pattern contains regular expression syntax, which
+// patterns do not support. It returns false for /login.* and /**/.*, which are plausible patterns.
 func pathLooksLikeExpression(pattern string) bool {
 	dotStar := strings.Contains(strings.ReplaceAll(pattern, "/**/.*", "")+"/", "/.*/") || strings.Contains(pattern, "(.*)")
 	hasAlternatives := strings.Contains(pattern, "|") || braces.MatchString(pattern)

@@ -21,8 +21,8 @@ type networkFile struct {
 	hash [sha256.Size]byte // zero if it could not be read
 }
 
-// NetworkFiles returns the paths of the address lists that the config file names, even if it is invalid, and a function that reports whether the
-// content of one has changed since it was read.
+// NetworkFiles returns the paths of the address lists that the config file names, even if it is
+// invalid, and a function that reports whether the content of one has changed since it was read.
 func (c *Config) NetworkFiles() (paths []string, changed func() bool) {
 	files := c.networkFiles
 	for _, f := range files {
@@ -72,14 +72,16 @@ func (r *reader) networkFile(name at[string], setting string) netset.Set {
 	return networks
 }
 
-// privateNetworks are where an operator's own proxies and services are. Published block lists often include them.
+// privateNetworks are where an operator's own proxies and services are. Published block lists often
+// include them.
 var privateNetworks = netset.Merge([]netip.Prefix{
 	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("172.16.0.0/12"), netip.MustParsePrefix("192.168.0.0/16"),
 	netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"),
 	netip.MustParsePrefix("::1/128"), netip.MustParsePrefix("fc00::/7"), netip.MustParsePrefix("fe80::/10"),
 })
 
-// parseNetworkFile parses one address or network a line. The warning and the error start with the number of the first line that they apply to.
+// parseNetworkFile parses one address or network a line. The warning and the error start with the
+// number of the first line that they apply to.
 func parseNetworkFile(text string) (_ netset.Set, warning string, _ error) {
 	var networks []netip.Prefix
 	number := 0
@@ -107,7 +109,8 @@ func parseNetworkFile(text string) (_ netset.Set, warning string, _ error) {
 	return netset.Merge(networks), warning, nil
 }
 
-// isSemicolonList reports whether a semicolon stands directly between two addresses, so that it is not meant to start a comment.
+// isSemicolonList reports whether a semicolon stands directly between two addresses, so that it is
+// not meant to start a comment.
 func isSemicolonList(line string) bool {
 	first, rest, _ := strings.Cut(strings.TrimSpace(line), ";")
 	second, _, _ := strings.Cut(rest, ";")
@@ -131,7 +134,8 @@ func parseNetworkLine(line string) (netip.Prefix, error) {
 	case network.Bits() == 0:
 		return network, fmt.Errorf("%s covers every address; delete the line", line)
 	}
-	// This is an error at every compatibility level, because a download that is cut off turns a /24 into a /2.
+	// This is an error at every compatibility level, because a download that is cut off turns a /24
+	// into a /2.
 	if written, err := netip.ParsePrefix(line); err == nil && written != written.Masked() {
 		return network, fmt.Errorf("%s has bits beyond its prefix, so it covers all of %s; correct the address or the length", line, network)
 	}

@@ -19,7 +19,8 @@ const (
 	maxExpanded = 1_000_000      // bounds the memory of a reload; far fewer fit into the replicated limits
 )
 
-// addressList is an entry of the section networks. Only the reader knows its name: a Config has the expanded addresses.
+// addressList is an entry of the section networks. Only the reader knows its name: a Config has the
+// expanded addresses.
 type addressList struct {
 	entry[networkSchema]
 	networks          netset.Set
@@ -65,7 +66,8 @@ func (r *reader) expand(l *addressList) netset.Set {
 	return l.networks
 }
 
-// address returns the networks that a value stands for. It is an address, a CIDR range or the name of a list.
+// address returns the networks that a value stands for. It is an address, a CIDR range or the name
+// of a list.
 func (r *reader) address(a at[string], path string) []netip.Prefix {
 	if !a.good || r.expanded > maxExpanded {
 		return nil
@@ -99,8 +101,9 @@ func (r *reader) addresses(values []at[string], path string) (networks []netip.P
 	return networks
 }
 
-// mergeNamed merges the networks of a setting if one of its values names a list, and then checks their number. Other settings stay as they are
-// written, because every release must compute the same hash of their limits.
+// mergeNamed merges the networks of a setting if one of its values names a list, and then checks
+// their number. Other settings stay as they are written, because every release must compute the
+// same hash of their limits.
 func (r *reader) mergeNamed(networks []netip.Prefix, values []at[string], path string) []netip.Prefix {
 	if slices.ContainsFunc(values, func(a at[string]) bool { return r.lists[a.value] != nil }) {
 		networks = netset.Merge(networks)

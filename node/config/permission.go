@@ -9,7 +9,8 @@ import (
 	"strconv"
 )
 
-// explainDenial adds to a permission error who was denied, because the operator who reads it is usually root, and can open the file.
+// explainDenial adds to a permission error who was denied, because the operator who reads it is
+// usually root, and can open the file.
 func explainDenial(err error) error {
 	var denied *fs.PathError
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &denied) {

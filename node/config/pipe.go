@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// pipes holds the config files that came through a pipe. Commands and reloads read a config file repeatedly, and a second read of a pipe would
-// find nothing, or block. Other files are not kept, because a pipe may deliver a new secret each time.
+// pipes holds the config files that came through a pipe. Commands and reloads read a config file
+// repeatedly, and a second read of a pipe would find nothing, or block. Other files are not kept,
+// because a pipe may deliver a new secret each time.
 var pipes sync.Map // path → pipe
 
 type pipe struct {
@@ -16,7 +17,8 @@ type pipe struct {
 	text string
 }
 
-// readConfig is ReadFile for a config file. If that can be read only once, ReadFile returns the same text from then on.
+// readConfig is ReadFile for a config file. If that can be read only once, ReadFile returns the
+// same text from then on.
 func readConfig(path string) ([]byte, error) {
 	text, err := ReadFile(path)
 	if err != nil {
@@ -28,7 +30,8 @@ func readConfig(path string) ([]byte, error) {
 	return text, nil
 }
 
-// isReadOnce reports whether reading a file consumes it. Only Linux opens the file behind a descriptor anew.
+// isReadOnce reports whether reading a file consumes it. Only Linux opens the file behind a
+// descriptor anew.
 func isReadOnce(path string, info os.FileInfo) bool {
 	isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/")
 	return !info.Mode().IsRegular() || isDescriptor && runtime.GOOS != "linux"

@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
-// plans reads the plans section, which replaces the capacities and rates of limits for some customers. It returns each plan entry as an additional
-// definition, which is replicated together with the limits.
+// plans reads the plans section, which replaces the capacities and rates of limits for some
+// customers. It returns each plan entry as an additional definition, which is replicated together
+// with the limits.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	r.ignoreIfEmpty("plans", mistake.NoPlans{})
 	names, full := namesOf(limits), false
@@ -93,7 +94,8 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 	return defs
 }
 
-// planned returns d with the capacity and refill rate of a plan entry. A value that the entry omits stays unchanged.
+// planned returns d with the capacity and refill rate of a plan entry. A value that the entry omits
+// stays unchanged.
 func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.Definition {
 	if d.Key == "global" {
 		r.fail(n.position, "%s: a plan cannot override a global limit, because all customers share its bucket; remove it", path)

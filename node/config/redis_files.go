@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/persist/redis"
 )
 
-// redisFiles reads the paths of the password and the certificates into c, and reports whether the files are usable.
+// redisFiles reads the paths of the password and the certificates into c, and reports whether the
+// files are usable.
 func (r *reader) redisFiles(section *redisSchema, c *Persist) bool {
 	certs := cmp.Or(section.TLS, &redisTLSSchema{})
 	if certs.Cert.set != certs.Key.set {
@@ -51,7 +52,8 @@ func (r *reader) redisFiles(section *redisSchema, c *Persist) bool {
 	return true
 }
 
-// RedisConfig returns the settings of the Redis store. It reads RedisCA now. The store reads the other files for each new connection.
+// RedisConfig returns the settings of the Redis store. It reads RedisCA now. The store reads the
+// other files for each new connection.
 func (p *Persist) RedisConfig() (cfg redis.Config, err error) {
 	cfg = redis.Config{URL: string(p.RedisURL), Cluster: p.RedisCluster, Credentials: &redis.Credentials{}}
 	if p.RedisPasswordFile != "" {

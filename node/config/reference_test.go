@@ -50,7 +50,8 @@ func builtinReference() string {
 
 const tableHead = "| Setting | Type | Default | Change | Description |\n| --- | --- | --- | --- | --- |\n"
 
-// settingsReference returns a table of the simple top-level settings, and a section for each of the others.
+// settingsReference returns a table of the simple top-level settings, and a section for each of the
+// others.
 func settingsReference() string {
 	general, sections := "\n## General settings\n\n"+tableHead, ""
 	section := ""
@@ -71,7 +72,8 @@ func settingsReference() string {
 	return general + sections
 }
 
-// sectionShape explains the placeholders and the length of a section that is not a plain mapping of settings.
+// sectionShape explains the placeholders and the length of a section that is not a plain mapping of
+// settings.
 func sectionShape(s placedSetting) string {
 	if low, high, ok := boundsOf(s.Tag, "items"); ok {
 		return fmt.Sprintf(" The list has %s to %s entries, each with these settings:", low, high)
@@ -124,7 +126,8 @@ func typeName(s setting, t reflect.Type) string {
 	return "list of " + length + item + "s"
 }
 
-// The struct tags document bounds that other packages define, or that the code enforces for lists. The two must agree.
+// The struct tags document bounds that other packages define, or that the code enforces for lists.
+// The two must agree.
 func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 	const capacity = uint64(crdt.MaxCapacity / crdt.Token)
 	want := map[string][2]uint64{

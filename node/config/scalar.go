@@ -48,7 +48,8 @@ func (a *at[T]) read(n ast.Node) error {
 	return err
 }
 
-// keyword returns a copy of its argument with the value in lower case, because keywords are case-insensitive.
+// keyword returns a copy of its argument with the value in lower case, because keywords are
+// case-insensitive.
 func keyword(a at[string]) at[string] {
 	a.value = strings.ToLower(a.value)
 	return a
@@ -56,8 +57,9 @@ func keyword(a at[string]) at[string] {
 
 var errNotPlain = errors.New("expected a single value: a string, a number, true or false")
 
-// parse sets a.value from a YAML node. It parses numbers from their original text, so that a refill rate is never rounded to a float. It does not
-// convert between types: an unquoted 42 is not a string, and "yes" is not a boolean.
+// parse sets a.value from a YAML node. It parses numbers from their original text, so that a refill
+// rate is never rounded to a float. It does not convert between types: an unquoted 42 is not a
+// string, and "yes" is not a boolean.
 func (a *at[T]) parse(n ast.Node) (err error) {
 	text := n.GetToken().Value
 	quoted := false
@@ -190,7 +192,8 @@ func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	return d, nil
 }
 
-// months matches a duration whose unit means months in other programs. In 1H30M, the unit is plainly minutes.
+// months matches a duration whose unit means months in other programs. In 1H30M, the unit is
+// plainly minutes.
 var months = regexp.MustCompile(`^\s*([\d.]+) *M\s*$`)
 
 // adviseOnDuration warns if a duration or a window looks like months. Other scalars are ignored.
@@ -209,8 +212,9 @@ func (r *reader) adviseOnDuration(s scalar, path string) {
 	}
 }
 
-// thousands matches numbers such as 1.500, whose dot is a thousands separator in German or Spanish and a decimal point in English. It is applied only to
-// integers, because templates do write rates such as 1.500.
+// thousands matches numbers such as 1.500, whose dot is a thousands separator in German or Spanish
+// and a decimal point in English. It is applied only to integers, because templates do write rates
+// such as 1.500.
 var thousands = regexp.MustCompile(`^[1-9]\d{0,2}\.\d\d0$`)
 
 // parseWhole reads a number as people and templates write it: 100, "100", 1_000_000, 5e+06, 10k.

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A token can look like the name of a variable, so no message may quote the name of a variable that is not set.
+// A token can look like the name of a variable, so no message may quote the name of a variable that
+// is not set.
 func TestASecretInPlaceOfItsVariableIsNotPrinted(t *testing.T) {
 	const secret = "Yx3k9Lm2Qp7Rt5Vw8Za1Bc4De6Fg0Hj2Kl3Mn5Op"
 	for _, section := range []string{

@@ -28,7 +28,8 @@ func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
 var variable = regexp.MustCompile(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}`)
 
-// env returns the value of an environment variable, without the surrounding quotes and the Windows line ending that docker's --env-file keeps.
+// env returns the value of an environment variable, without the surrounding quotes and the Windows
+// line ending that docker's --env-file keeps.
 func env(name string) string {
 	value := strings.TrimRight(os.Getenv(name), "\r\n")
 	if n := len(value); n > 1 && value[0] == value[n-1] && strings.ContainsRune(`"'`, rune(value[0])) {
@@ -37,8 +38,9 @@ func env(name string) string {
 	return value
 }
 
-// expand replaces each ${NAME} in text with the value of that environment variable, so that passwords need not be in the file. If the reference is the
-// whole text, the value is inserted unchanged. Otherwise it is escaped for use in a URL.
+// expand replaces each ${NAME} in text with the value of that environment variable, so that
+// passwords need not be in the file. If the reference is the whole text, the value is inserted
+// unchanged. Otherwise it is escaped for use in a URL.
 func expand(text string) (string, error) {
 	var missing []string
 	out := variable.ReplaceAllStringFunc(text, func(ref string) string {
@@ -91,8 +93,8 @@ func (r *reader) exposed(f *fileSchema) {
 
 var passwordInURL = regexp.MustCompile(`://[^@]*:.*@`)
 
-// api reads the api section, which configures authentication. The tokens themselves are read only when a node starts (see access.New), so that a file
-// can be validated without them.
+// api reads the api section, which configures authentication. The tokens themselves are read only
+// when a node starts (see access.New), so that a file can be validated without them.
 func (r *reader) api(f *fileSchema, c *Config) {
 	a := &f.API
 	if a.TokenEnv.good && a.TokenEnv.value == "" {

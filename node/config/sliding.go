@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// calendarLengths holds the lengths of the calendar windows that can slide. Months and years cannot, because their lengths vary.
+// calendarLengths holds the lengths of the calendar windows that can slide. Months and years
+// cannot, because their lengths vary.
 var calendarLengths = map[crdt.Window]time.Duration{
 	crdt.Minute: time.Minute, crdt.Hour: time.Hour, crdt.Day: 24 * time.Hour, crdt.Week: 7 * 24 * time.Hour,
 }

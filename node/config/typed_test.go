@@ -23,7 +23,8 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// The settings that are replicated as text fit into the wire format together, even with their longest values.
+// The settings that are replicated as text fit into the wire format together, even with their
+// longest values.
 func TestNewSettingsFitTogether(t *testing.T) {
 	for _, window := range []string{"window: 23h, time_zone: UTC", "window: month, starts: 28"} {
 		c, _, err := Parse("", fmt.Appendf(nil, "limits: [{name: u, capacity: 5000, counts: a_name_of_24_letters_xyz, warn_at: [96%%, 97%%, 98%%, 99%%, 100%%], %s}]", window))
@@ -36,7 +37,8 @@ func TestNewSettingsFitTogether(t *testing.T) {
 	}
 }
 
-// Unambiguous variants of a file, as people, Windows and templates write them, all parse to the same config.
+// Unambiguous variants of a file, as people, Windows and templates write them, all parse to the
+// same config.
 func TestFilesAsPeopleTypeThem(t *testing.T) {
 	clean, _, err := Parse("", []byte("legacy_headers: true\nlimits:\n  - {name: u, capacity: 5000, window: day, warn_at: 80%}\n  - {name: r, capacity: 100, refill_rate: 10, on_partition: open}\n"))
 	if err != nil {
@@ -104,7 +106,8 @@ func TestALongValueDoesNotHideWhatToWrite(t *testing.T) {
 	}
 }
 
-// Invisible changes to a file, as made by Windows, old editors, web pages and `cat`, do not affect the result.
+// Invisible changes to a file, as made by Windows, old editors, web pages and `cat`, do not affect
+// the result.
 func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	in16 := func(order binary.AppendByteOrder, mark string) func(string) string {
 		return func(text string) string {
@@ -155,7 +158,8 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	}
 }
 
-// Every certificate in a file is loaded. If one were skipped, its clients would be rejected without any explanation.
+// Every certificate in a file is loaded. If one were skipped, its clients would be rejected without
+// any explanation.
 func TestEachCertificateOfAFileCounts(t *testing.T) {
 	one, key := selfSigned(t, "one")
 	other, _ := selfSigned(t, "other")

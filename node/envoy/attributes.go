@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// A descriptor supplies decision.Attributes through its entries: those named method, host and path, and those named like a header. Envoy sends
-// only what its route config lists, so an attribute without an entry is unknown, unless the rule lists it in Headers.
+// A descriptor supplies decision.Attributes through its entries: those named method, host and path,
+// and those named like a header. Envoy sends only what its route config lists, so an attribute
+// without an entry is unknown, unless the rule lists it in Headers.
 
 // Method implements decision.Attributes.
 func (p *part) Method() string { return p.single("method") }

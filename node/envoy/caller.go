@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
-// callerOf describes the sender of a request for the audit log. For POST /json, the HTTP API has already put the caller into ctx.
+// callerOf describes the sender of a request for the audit log. For POST /json, the HTTP API has
+// already put the caller into ctx.
 func (e *Service) callerOf(ctx context.Context) *audit.Caller {
 	if c := audit.FromContext(ctx); c != nil {
 		return c

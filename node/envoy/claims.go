@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A descriptor supplies a claim in one of two ways. An entry that is named after the token's header may hold the token. Or an entry that is named after
-// the limit's key may hold the claim's value, which Envoy has verified.
+// A descriptor supplies a claim in one of two ways. An entry that is named after the token's header
+// may hold the token. Or an entry that is named after the limit's key may hold the claim's value,
+// which Envoy has verified.
 
 // tokenState is shared by the descriptors of a request, which tend to repeat its token.
 type tokenState struct {
@@ -30,7 +31,8 @@ func (p *part) address() netip.Addr {
 	return address
 }
 
-// tokenEntry returns the name of the entry that has the token. A node without a jwt section assumes the default, to keep tokens out of keys.
+// tokenEntry returns the name of the entry that has the token. A node without a jwt section assumes
+// the default, to keep tokens out of keys.
 func (p *part) tokenEntry() string {
 	carrier, _ := p.tokens.verifier.Carrier()
 	if carrier.Cookie != "" {
@@ -57,7 +59,8 @@ func (p *part) token() jwt.Token {
 	return p.tokens.token
 }
 
-// verifiedValue returns the non-empty values of the entries with the given key name, which Envoy has verified. It never returns the raw token.
+// verifiedValue returns the non-empty values of the entries with the given key name, which Envoy
+// has verified. It never returns the raw token.
 func (p *part) verifiedValue(name string) (values []string, known bool) {
 	if strings.EqualFold(name, p.tokenEntry()) {
 		return nil, false
@@ -88,8 +91,9 @@ func (p *part) Claim(name string) (values []string, known bool) {
 // RepeatsToken implements match.Claims.
 func (p *part) RepeatsToken() bool { return p.token().Result == jwt.Repeated }
 
-// claimKey returns the key for a limit that has a claim in its key. No other entry stands in for a claim, because it could be the raw token.
-// Envoy would fail open on an error, so all requests without the claim share one bucket.
+// claimKey returns the key for a limit that has a claim in its key. No other entry stands in for a
+// claim, because it could be the raw token. Envoy would fail open on an error, so all requests
+// without the claim share one bucket.
 func (p *part) claimKey(l *limiter.Limit) key.Key {
 	entries := p.descriptor.GetEntries()
 	values := make([]string, len(l.Keys))
@@ -117,8 +121,9 @@ func (p *part) claimValue(keyName, claim string) string {
 	return p.token().Key(claim)
 }
 
-// secretEntry returns the name of the entry that holds the token, which must not be used as a positional part of a limit's key. It returns "" if there
-// is no such entry, or if the limit is explicitly keyed by that header.
+// secretEntry returns the name of the entry that holds the token, which must not be used as a
+// positional part of a limit's key. It returns "" if there is no such entry, or if the limit is
+// explicitly keyed by that header.
 func (p *part) secretEntry(l *limiter.Limit) string {
 	if p.tokens == nil {
 		return ""

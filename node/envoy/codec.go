@@ -10,9 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Codec returns gRPC's protobuf codec, extended to accept descriptor entries that are not valid UTF-8. Envoy copies raw header bytes into entries, and
-// would let the request pass if decoding failed. The decoder in this file is only a fallback for such requests, because using it for all calls saves
-// less than 10%.
+// Codec returns gRPC's protobuf codec, extended to accept descriptor entries that are not valid
+// UTF-8. Envoy copies raw header bytes into entries, and would let the request pass if decoding
+// failed. The decoder in this file is only a fallback for such requests, because using it for all
+// calls saves less than 10%.
 func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2("proto")} }
 
 type codec struct{ encoding.CodecV2 }
@@ -34,8 +35,9 @@ const (
 	text2 = 2<<3 | uint64(protowire.BytesType)
 )
 
-// readFields passes each length-delimited field of a message to the callback. Fields for which the callback returns false are left to protobuf, which
-// merges them into m. readFields returns false if the message is damaged.
+// readFields passes each length-delimited field of a message to the callback. Fields for which the
+// callback returns false are left to protobuf, which merges them into m. readFields returns false
+// if the message is damaged.
 func readFields(b []byte, m proto.Message, use func(tag uint64, text []byte) (taken bool)) bool {
 	for len(b) > 0 {
 		num, kind, n := protowire.ConsumeField(b)

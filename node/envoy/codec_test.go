@@ -10,7 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// The standard protobuf decoder is the reference: Codec must decode the same message from the same bytes.
+// The standard protobuf decoder is the reference: Codec must decode the same message from the same
+// bytes.
 func FuzzRequestsAreReadAsByProtobuf(f *testing.F) {
 	entry := &commonv3.RateLimitDescriptor_Entry{Key: "user", Value: "alice"}
 	for _, q := range []*ratelimitv3.RateLimitRequest{

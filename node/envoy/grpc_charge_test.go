@@ -17,7 +17,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// chargeNode starts a node with a quota of 1,000 tokens, whose usage Envoy reports after each response has ended.
+// chargeNode starts a node with a quota of 1,000 tokens, whose usage Envoy reports after each
+// response has ended.
 func chargeNode(t testing.TB, log io.Writer) harness.Running {
 	c := fixture.Config(t)
 	c.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -39,7 +40,8 @@ func chargeNode(t testing.TB, log io.Writer) harness.Running {
 	return harness.StartNode(t, c)
 }
 
-// Before each call, Envoy checks the quota with 0 hits. After the response, it reports the call's usage, and ignores the result.
+// Before each call, Envoy checks the quota with 0 hits. After the response, it reports the call's
+// usage, and ignores the result.
 func TestAQuotaEndsThoughUsageIsToldAfterwards(t *testing.T) {
 	n := chargeNode(t, io.Discard)
 	a, passed := fixture.NewEnvoyClient(t, n.GRPCAddr), 0
@@ -58,7 +60,8 @@ func TestAQuotaEndsThoughUsageIsToldAfterwards(t *testing.T) {
 	}
 }
 
-// Reported usage counts even if another descriptor of the call is denied. A descriptor without its own hits takes 1, as usual.
+// Reported usage counts even if another descriptor of the call is denied. A descriptor without its
+// own hits takes 1, as usual.
 func TestUsageCountsBesideARefusal(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, chargeNode(t, io.Discard).GRPCAddr)
 	a.Expect("OK: OK 0/10", a.Ask("ai", fixture.Hits(10, fixture.Descriptor("client", "bob"))))
@@ -86,7 +89,8 @@ func TestUsageReportStartsNoLockout(t *testing.T) {
 	}
 }
 
-// Envoy's keys are normalized like those of other callers: all addresses of a network share a bucket, and an API key is hashed.
+// Envoy's keys are normalized like those of other callers: all addresses of a network share a
+// bucket, and an API key is hashed.
 func TestEnvoysKeysAreThoseOfAllCallers(t *testing.T) {
 	n := chargeNode(t, io.Discard)
 	a := fixture.NewEnvoyClient(t, n.GRPCAddr)

@@ -34,7 +34,8 @@ func TestADescriptorTakesFromTheBucketOfItsValue(t *testing.T) {
 	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("user", "alice", "route", "/login")))
 }
 
-// Statuses are in the order of the descriptors. If one descriptor is over its limit, no descriptor consumes tokens.
+// Statuses are in the order of the descriptors. If one descriptor is over its limit, no descriptor
+// consumes tokens.
 func TestAllDescriptorsAreOneDecision(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
 	login := fixture.Descriptor("route", "/login", "user", "alice")
@@ -130,7 +131,8 @@ func TestShadowModeCountsAndSaysOK(t *testing.T) {
 	}
 }
 
-// Requests that Envoy never sends are errors. Requests that an end user can cause Envoy to send are not.
+// Requests that Envoy never sends are errors. Requests that an end user can cause Envoy to send are
+// not.
 func TestOnlyWhatEnvoyWouldNotSendIsAnError(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
 	many := &ratelimitv3.RateLimitRequest{Domain: "edge"}

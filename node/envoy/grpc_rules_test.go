@@ -119,7 +119,8 @@ func TestReplacedLimitsAreSkipped(t *testing.T) {
 	items, alice, plan := fixture.Descriptor("path", "/api/1/items"), fixture.Descriptor("user", "alice"), fixture.Descriptor("plan", "pro")
 	a.Expect("OK: OK OK 4/5", a.Ask("edge", items, alice))
 	a.Expect("OK: OK 3/5 OK", a.Ask("edge", alice, items))
-	// The rule for the plan replaces the rule for alice. Although replaced, the rule for alice still replaces the rule for items.
+	// The rule for the plan replaces the rule for alice. Although replaced, the rule for alice
+	// still replaces the rule for items.
 	a.Expect("OK: OK OK OK 8/9", a.Ask("edge", items, alice, plan))
 	a.Expect("OK: OK OK", a.Ask("edge", plan, fixture.Descriptor("user", "robot")))
 	a.Expect("OK: OK 1/2", a.Ask("edge", items))

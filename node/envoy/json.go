@@ -14,8 +14,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in envoyproxy/ratelimit: 200, 429, or an
-// *api.Refusal with 400 or 503. The error of authorize is returned unchanged.
+// DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in
+// envoyproxy/ratelimit: 200, 429, or an *api.Refusal with 400 or 503. The error of authorize is
+// returned unchanged.
 func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
 	return e.DecideJSONContext(context.Background(), body, authorize)
 }
@@ -26,8 +27,8 @@ func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize 
 	if err := protojson.Unmarshal(body, &q); err != nil {
 		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, api.Redact(err.Error()))
 	}
-	// Here a charge needs the API token, as it does everywhere on the HTTP port. Otherwise an operator who restricts only the gRPC port would leave
-	// charges open to anyone.
+	// Here a charge needs the API token, as it does everywhere on the HTTP port. Otherwise an
+	// operator who restricts only the gRPC port would leave charges open to anyone.
 	a, err := e.decide(ctx, &q, access.Authorized, authorize)
 	if err != nil {
 		if s, ok := status.FromError(err); ok && s.Code() == codes.Unavailable {

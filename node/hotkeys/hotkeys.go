@@ -1,4 +1,5 @@
-// Package hotkeys ranks buckets for operators: the most used ones, the empty ones, those in debt, and those that are locked out.
+// Package hotkeys ranks buckets for operators: the most used ones, the empty ones, those in debt,
+// and those that are locked out.
 package hotkeys
 
 import (
@@ -10,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Key describes one bucket in a Top. Its Key field is the key as stored, so it is a hash if the limit hashes API keys. An empty Key stands for an
-// overflow bucket, which is shared by the keys for which there was no memory.
+// Key describes one bucket in a Top. Its Key field is the key as stored, so it is a hash if the
+// limit hashes API keys. An empty Key stands for an overflow bucket, which is shared by the keys
+// for which there was no memory.
 type Key struct {
 	Limit *limit.Limit
 	Key   string
@@ -22,8 +24,8 @@ type Key struct {
 	LockedFor time.Duration // only in Top.Lockouts
 }
 
-// List keeps the highest-ranked keys that were offered to it, in rank order. The constant Most bounds their number. Offering a key does not allocate,
-// because it happens under a shard's lock.
+// List keeps the highest-ranked keys that were offered to it, in rank order. The constant Most
+// bounds their number. Offering a key does not allocate, because it happens under a shard's lock.
 type List struct {
 	rows   []Key
 	better func(a, b *Key) bool
@@ -50,7 +52,8 @@ func (t *List) offer(k *Key) {
 // First returns up to n of the highest-ranked keys.
 func (t *List) First(n int) []Key { return t.rows[:min(n, len(t.rows))] }
 
-// Top ranks the most used buckets, the empty ones, those in debt and the locked-out keys, and counts them.
+// Top ranks the most used buckets, the empty ones, those in debt and the locked-out keys, and
+// counts them.
 type Top struct {
 	Window              time.Duration // period over which consumption was measured
 	Live, Dry, Indebted int           // numbers of buckets that are not full, empty, and in debt

@@ -54,7 +54,8 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 		call func()
 	}{
 		{"a take", 0, func() { post("/v1/take/per-user/ann", "cost=1") }},
-		// The five allocations are the key, the ID, the compact record of the finished call, the result, and the path that the test builds below.
+		// The five allocations are the key, the ID, the compact record of the finished call, the
+		// result, and the path that the test builds below.
 		{"a reservation and its settlement", 5, func() {
 			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")

@@ -37,7 +37,8 @@ func (s *API) callerOf(r *http.Request) *audit.Caller {
 // record writes an event of a request to the audit log.
 func (s *API) record(r *http.Request, e audit.Event) { s.callerOf(r).Record(e) }
 
-// recordGrant records a top-up or a revocation, unless it was rejected. A retry has the amount 0, so that amounts can be added up.
+// recordGrant records a top-up or a revocation, unless it was rejected. A retry has the amount 0,
+// so that amounts can be added up.
 func (s *API) recordGrant(r *http.Request, e audit.Event, out *account.Granted, err error) {
 	if out.Nodes == 0 && out.ID == "" { // if there is an ID, the top-up may have been committed even without a confirmation
 		return
@@ -101,7 +102,8 @@ func overrideEvent(limit string, o *account.Override) audit.Event {
 	return e
 }
 
-// erasedName returns a customer such as org=acme with the hash of its value. The log outlives an erasure, so it must not get the name.
+// erasedName returns a customer such as org=acme with the hash of its value. The log outlives an
+// erasure, so it must not get the name.
 func (s *API) erasedName(customer string) string {
 	name, value, _ := strings.Cut(customer, "=")
 	for _, l := range s.Limiter.InForce().All {

@@ -25,7 +25,8 @@ func (s *API) backup(t *transfer) (int, error) {
 	}
 	_ = t.conn.Flush() // the first batch may take a while
 	if err := s.Backup(t.r.Context(), t); err != nil {
-		// The status has already been sent. A deadline in the past aborts the response, so that no client mistakes it for a complete backup.
+		// The status has already been sent. A deadline in the past aborts the response, so that no
+		// client mistakes it for a complete backup.
 		_ = t.conn.SetWriteDeadline(clockZero)
 		s.Logger.Error("operator: backup failed", "err", err, "peer", t.r.RemoteAddr)
 		s.recordBackup(t.r, err)

@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision/view"
 )
 
-// listBans handles GET /v1/bans?limit=trap&key=203.0.113.7&n=100. Equal calls at the same time share one scan of the buckets.
+// listBans handles GET /v1/bans?limit=trap&key=203.0.113.7&n=100. Equal calls at the same time
+// share one scan of the buckets.
 func (s *API) listBans(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	q, err := readRowQuery(r)
 	if err != nil {

@@ -34,10 +34,12 @@ func writeJSON(w http.ResponseWriter, status int, v any) int {
 	return status
 }
 
-// maxDetail is the maximum length of the detail in an error response, in bytes. Some details quote the request, so they can be long.
+// maxDetail is the maximum length of the detail in an error response, in bytes. Some details quote
+// the request, so they can be long.
 const maxDetail = 2000
 
-// refuse writes the error response for err, which comes from the node or from reading the request, and returns its status.
+// refuse writes the error response for err, which comes from the node or from reading the request,
+// and returns its status.
 func (s *API) refuse(w http.ResponseWriter, err error) int {
 	p := api.Problem{Status: http.StatusInternalServerError, Code: api.CodeOther, Detail: err.Error()}
 	var refusal *api.Refusal
@@ -66,7 +68,8 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 	return p.Status
 }
 
-// readJSON decodes a body that consists of one JSON object into v, and rejects unknown fields. help is added to error messages, and shows a valid body.
+// readJSON decodes a body that consists of one JSON object into v, and rejects unknown fields. help
+// is added to error messages, and shows a valid body.
 func readJSON(body []byte, v any, help string) error {
 	if !utf8.Valid(body) {
 		return api.Refuse("the JSON body is not valid UTF-8")
@@ -88,12 +91,13 @@ func readJSON(body []byte, v any, help string) error {
 // maxBody is the maximum size of a request body, in bytes.
 const maxBody = 1 << 20
 
-// smallBody is the size in bytes from which a body counts as large. At most eight large bodies per client are read at a time, and the others wait.
-// Otherwise a client with a thousand connections could exhaust the memory. A slow upload is cut off after callTimeout.
+// smallBody is the size in bytes from which a body counts as large. At most eight large bodies per
+// client are read at a time, and the others wait. Otherwise a client with a thousand connections
+// could exhaust the memory. A slow upload is cut off after callTimeout.
 const smallBody = 64 << 10
 
-// largeBodies holds the semaphores that limit concurrent reads of large bodies. A hash of the client's address selects one, so clients share a semaphore
-// only by chance.
+// largeBodies holds the semaphores that limit concurrent reads of large bodies. A hash of the
+// client's address selects one, so clients share a semaphore only by chance.
 var largeBodies = func() (semaphores [64]chan struct{}) {
 	for i := range semaphores {
 		semaphores[i] = make(chan struct{}, 8)
@@ -136,8 +140,9 @@ type received struct {
 	err         error
 }
 
-// receive reads the body, if there is one. Handlers call it before they look up limits, because the config may be reloaded while they wait for the client.
-// The body is stored in the buffer room if it fits.
+// receive reads the body, if there is one. Handlers call it before they look up limits, because the
+// config may be reloaded while they wait for the client. The body is stored in the buffer room if
+// it fits.
 func receive(w http.ResponseWriter, r *http.Request, room []byte) (body received) {
 	if r.ContentLength != 0 {
 		if types := r.Header["Content-Type"]; len(types) > 0 {

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
-// Import, backup and restore move more data than the server's timeouts and maxBody allow, so they have bounds of their own.
+// Import, backup and restore move more data than the server's timeouts and maxBody allow, so they
+// have bounds of their own.
 const (
 	bulkTimeout = 15 * time.Minute // for the work before, between and after reads and writes
 	bulkIdle    = 30 * time.Second // for one read or write
@@ -40,7 +41,8 @@ func (t *transfer) allow(read, write time.Duration) {
 	_ = t.conn.SetWriteDeadline(time.Now().Add(write))
 }
 
-// bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all data in memory.
+// bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all
+// data in memory.
 func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 		if r.URL.RawQuery != "" { // a caller who adds ?dry_run=true must not trigger the real operation
@@ -84,8 +86,9 @@ func (t *transfer) Write(p []byte) (int, error) {
 	return t.w.Write(p)
 }
 
-// receive passes the request's body to the function parse, which should return as soon as the content is wrong. The parameter most is the maximum size of
-// the body in bytes. If the upload fails, receive returns that error instead of the parser's.
+// receive passes the request's body to the function parse, which should return as soon as the
+// content is wrong. The parameter most is the maximum size of the body in bytes. If the upload
+// fails, receive returns that error instead of the parser's.
 func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Code: api.CodeNotApplied,
 		Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
@@ -100,7 +103,8 @@ func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	case body.err != nil:
 		return errcode.With(api.CodeNotApplied, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err))
 	case err != nil:
-		// Many clients read the response only after they have sent everything, and would report a broken connection instead of the reason.
+		// Many clients read the response only after they have sent everything, and would report a
+		// broken connection instead of the reason.
 		t.drainBy = time.Now().Add(bulkDrain)
 		_, _ = io.Copy(io.Discard, body)
 		return err

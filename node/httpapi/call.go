@@ -22,7 +22,8 @@ import (
 //	/v1/take/api/alice                     one key, for every limit of the group that has one
 //	/v1/take/chat?org=acme&user=ann        each limit's key, by the names that the config gives it
 
-// call holds the working memory of one request. It is pooled, because allocating it would be a significant part of the cost of a take.
+// call holds the working memory of one request. It is pooled, because allocating it would be a
+// significant part of the cost of a take.
 type call struct {
 	req     decision.Request
 	res     decision.Result
@@ -37,7 +38,8 @@ type call struct {
 
 var calls = sync.Pool{New: func() any { return new(call) }}
 
-// call returns the handler of /v1/{op}/{limit}/{key}. The handler parses and decides the request, and then calls encode to write the response.
+// call returns the handler of /v1/{op}/{limit}/{key}. The handler parses and decides the request,
+// and then calls encode to write the response.
 func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return s.callWith(op, (*decision.Service).Do, op == decision.Credit || op == decision.Reset, encode)
 }
@@ -45,8 +47,8 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 // operation carries out a request.
 type operation func(*decision.Service, *decision.Request, *decision.Result) error
 
-// callWith is like API.call, but passes the parsed request to the given operation. The parameter audited must be true if that operation writes to the
-// audit log.
+// callWith is like API.call, but passes the parsed request to the given operation. The parameter
+// audited must be true if that operation writes to the audit log.
 func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
@@ -79,7 +81,8 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 	}
 }
 
-// decideCall fills in c.req from the headers, the query and the body, and runs the given operation on it. The caller must have set the name and the key.
+// decideCall fills in c.req from the headers, the query and the body, and runs the given operation
+// on it. The caller must have set the name and the key.
 func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do operation) error {
 	r, takes := c.request, c.req.Op == decision.Take
 	if err := s.checkTimeout(w, r, &c.req); err != nil {
@@ -154,7 +157,8 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	return s.decisions.ParseKeyed(req, args)
 }
 
-// amountArgs returns one list for each amount that a request must supply, with the names of the parameters that can supply it. See bodyRules.amounts.
+// amountArgs returns one list for each amount that a request must supply, with the names of the
+// parameters that can supply it. See bodyRules.amounts.
 func (s *API) amountArgs(req *decision.Request) (all [][]string) {
 	amounts := s.decisions.AmountNames(req)
 	if len(amounts) == 0 || len(s.decisions.Limits(req)) == 1 {
@@ -166,9 +170,10 @@ func (s *API) amountArgs(req *decision.Request) (all [][]string) {
 	return all
 }
 
-// bucketPath splits {limit}/{key} and decodes both parts. The key is empty if the path has none; the query then supplies it. Splitting comes before
-// decoding, so that a key may contain slashes encoded as %2F. An unencoded slash is an error, because ".../alice/" would silently be a different bucket
-// than ".../alice".
+// bucketPath splits {limit}/{key} and decodes both parts. The key is empty if the path has none;
+// the query then supplies it. Splitting comes before decoding, so that a key may contain slashes
+// encoded as %2F. An unencoded slash is an error, because ".../alice/" would silently be a
+// different bucket than ".../alice".
 func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	limit, key, found := strings.Cut(rest, "/")
 	switch {
@@ -185,7 +190,8 @@ func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	return limit, key, err
 }
 
-// pathText decodes a part of r's path. If RawPath is empty, net/url has already decoded the path, and it contained no encoded slash.
+// pathText decodes a part of r's path. If RawPath is empty, net/url has already decoded the path,
+// and it contained no encoded slash.
 func pathText(r *http.Request, part string) (text string, err error) {
 	text = part
 	if r.URL.RawPath != "" {
@@ -197,7 +203,8 @@ func pathText(r *http.Request, part string) (text string, err error) {
 	return text, nil
 }
 
-// pathExample returns an example of a valid URL, for error messages. It implements decision.Request.Example.
+// pathExample returns an example of a valid URL, for error messages. It implements
+// decision.Request.Example.
 func pathExample(op decision.Op, name string, keys []string) string {
 	if len(keys) == 1 {
 		return "/v1/" + op.String() + "/" + name + "/KEY"

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// appendChainTerms appends the equivalent of rendered.terms for a spending chain. It cannot be precomputed, because the sums differ between customers.
+// appendChainTerms appends the equivalent of rendered.terms for a spending chain. It cannot be
+// precomputed, because the sums differ between customers.
 func (s *API) appendChainTerms(b []byte, t decision.Terms) []byte {
 	b = strconv.AppendFloat(append(b, `,"capacity":`...), t.Base().Tokens(), 'f', -1, 64)
 	b = append(b, `,"refill_rate":0`...)
@@ -31,8 +32,8 @@ func quotaOf(t decision.Terms) api.Quota {
 	return q
 }
 
-// appendSpent appends the JSON field "spent", which lists the tokens that each quota of a spending chain has paid. It appends nothing if no chain has paid
-// for the request.
+// appendSpent appends the JSON field "spent", which lists the tokens that each quota of a spending
+// chain has paid. It appends nothing if no chain has paid for the request.
 func appendSpent(b []byte, res *decision.Result, asks []limiter.Ask) []byte {
 	start := len(b)
 	for i := range asks {

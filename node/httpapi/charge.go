@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// charge handles POST /v1/charge/{limit}/{key}?cost=900, which records usage that has already happened. It is never denied for lack of tokens.
+// charge handles POST /v1/charge/{limit}/{key}?cost=900, which records usage that has already
+// happened. It is never denied for lack of tokens.
 func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 	asks := c.res.Asks()
 	parts := make([]api.ChargedPart, len(asks))
@@ -27,7 +28,8 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, out)
 }
 
-// credit handles POST /v1/credit/{limit}/{key}?tokens=1. A refund with an idempotency key has the same response.
+// credit handles POST /v1/credit/{limit}/{key}?tokens=1. A refund with an idempotency key has the
+// same response.
 func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	asks := c.res.Asks()
 	parts := make([]api.Credited, len(asks))

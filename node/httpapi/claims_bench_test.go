@@ -18,8 +18,9 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/issuer"
 )
 
-// BenchmarkCheckWithToken reports the cost of a check with an RS256 token, divided by that of a check with a header key of the same length:
-// for a known token, for a flood of forged ones from one address, and for one from a new address each time. The method is that of
+// BenchmarkCheckWithToken reports the cost of a check with an RS256 token, divided by that of a
+// check with a header key of the same length: for a known token, for a flood of forged ones from
+// one address, and for one from a new address each time. The method is that of
 // BenchmarkCheckWithSkippedLimits.
 //
 //	go test -run - -bench CheckWithToken -benchtime 5s -cpu 1 ./node/httpapi

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// startRoutes starts a node with two groups. "all" has 64 limits with conditions of all kinds, and "two" has the two that match routeHeaders.
+// startRoutes starts a node with two groups. "all" has 64 limits with conditions of all kinds, and
+// "two" has the two that match routeHeaders.
 func startRoutes(t testing.TB) harness.Running {
 	conditions := []string{
 		"{method: [GET, POST], path: /api/v1/resource%d/**}",
@@ -68,9 +69,11 @@ func TestSkippedLimitsAllocateNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkCheckWithSkippedLimits reports the cost of a check on a group of 64 limits of which two match, divided by that of a check on a group
-// of those two. Both go through the node's listener in alternating turns. The client runs in the same process, and its share of the time is
-// removed: it is estimated as half of what a round trip to a trivial server takes, as both ends then make the same system calls.
+// BenchmarkCheckWithSkippedLimits reports the cost of a check on a group of 64 limits of which two
+// match, divided by that of a check on a group of those two. Both go through the node's listener in
+// alternating turns. The client runs in the same process, and its share of the time is removed: it
+// is estimated as half of what a round trip to a trivial server takes, as both ends then make the
+// same system calls.
 //
 //	go test -run - -bench CheckWithSkipped -benchtime 5s -cpu 1 ./node/httpapi
 func BenchmarkCheckWithSkippedLimits(b *testing.B) {

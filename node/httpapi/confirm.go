@@ -13,7 +13,8 @@ import (
 
 const confirmParam = "confirm"
 
-// confirmable lets the handler of an account write accept ?confirm=majority. The handler does not see the parameter.
+// confirmable lets the handler of an account write accept ?confirm=majority. The handler does not
+// see the parameter.
 func (s *API) confirmable(next handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		values := r.URL.Query()[confirmParam]

@@ -7,15 +7,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// NewDirect returns an API that serves no HTTP and supports only the Direct method. legacyHeaders is as in Config.
+// NewDirect returns an API that serves no HTTP and supports only the Direct method. legacyHeaders
+// is as in Config.
 //
 // Deprecated: use node.Node.Decide or node.Node.Middleware.
 func NewDirect(l *limiter.Limiter, legacyHeaders bool) *API {
 	return &API{Config: Config{Limiter: l, LegacyHeaders: legacyHeaders}, decisions: decision.Service{Limiter: l}}
 }
 
-// Direct takes tokens as POST /v1/take does, and sets the response headers in answer. refusedBy is the name of the limit that denied the take, or "" if
-// it was allowed.
+// Direct takes tokens as POST /v1/take does, and sets the response headers in answer. refusedBy is
+// the name of the limit that denied the take, or "" if it was allowed.
 //
 // Deprecated: use node.Node.Decide or node.Node.Middleware.
 func (s *API) Direct(answer http.Header, limit, key string, keys map[string]string, cost int64) (refusedBy string, err error) {
@@ -54,7 +55,8 @@ func (s *API) ChargeWords(name string, words []string) ([]limiter.Ask, error) {
 	return res.Asks(), err
 }
 
-// ReserveWords is like POST /v1/reserve, but reads the arguments of a Redis command. id is empty if a limit denied the reservation.
+// ReserveWords is like POST /v1/reserve, but reads the arguments of a Redis command. id is empty if
+// a limit denied the reservation.
 //
 // Deprecated: use reserve.Reservations.ReserveTogether.
 func (s *API) ReserveWords(name string, words []string) (id string, asks []limiter.Ask, err error) {

@@ -18,8 +18,9 @@ func (s *API) trust() inbound.Trust {
 	return inbound.Trust{Proxies: s.trusted, Tokens: tokens}
 }
 
-// describe reads the header api.HeaderRequest, in which a middleware describes the HTTP request that a take is for. c.req must have its name and its key,
-// but no parameters yet. If the limits need attributes that the description lacks, describe asks for them with 428.
+// describe reads the header api.HeaderRequest, in which a middleware describes the HTTP request
+// that a take is for. c.req must have its name and its key, but no parameters yet. If the limits
+// need attributes that the description lacks, describe asks for them with 428.
 func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 	if len(header) != 1 {
 		_, err := caller.Single(c.request, requestHeader)

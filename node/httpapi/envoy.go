@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
-// This file has the HTTP endpoints of envoyproxy/ratelimit, for callers and probes that were set up for that service.
+// This file has the HTTP endpoints of envoyproxy/ratelimit, for callers and probes that were set up
+// for that service.
 
 func (s *API) envoyJSON(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	body, err := readBody(w, r)

@@ -19,10 +19,12 @@ import (
 // usagePageSize is how many buckets one page of an export covers.
 const usagePageSize = 10_000
 
-// processID is a part of each export cursor, because a cursor is an index into the bucket table of one process.
+// processID is a part of each export cursor, because a cursor is an index into the bucket table of
+// one process.
 var processID = rand.Text()[:8]
 
-// exportUsage handles GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage, top-ups or a lockout.
+// exportUsage handles GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys
+// that have usage, top-ups or a lockout.
 func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readQueryArgs(r)
 	if err == nil {
@@ -115,7 +117,8 @@ func encodeRows(stream *gob.Encoder, rows iter.Seq[api.Used]) {
 	flush()
 }
 
-// exportedLimit returns the named limit, l. Its second result is the limit that holds the buckets of the requested window: l itself or l.Previous().
+// exportedLimit returns the named limit, l. Its second result is the limit that holds the buckets
+// of the requested window: l itself or l.Previous().
 func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
 	set := s.Limiter.InForce()
 	switch l = set.Find(name); {

@@ -27,8 +27,9 @@ const (
 	badBody  = `invalid request body (%v); expected a form such as cost=1, or JSON such as {"cost": 1}`
 )
 
-// eachBodyField visits the fields of a JSON object, a form or a multipart form. The error is visit's, or says that the body is malformed.
-// Clients often send the wrong content type, so the body's first bytes decide.
+// eachBodyField visits the fields of a JSON object, a form or a multipart form. The error is
+// visit's, or says that the body is malformed. Clients often send the wrong content type, so the
+// body's first bytes decide.
 func eachBodyField(contentType string, body []byte, visit func(field) error) error {
 	mediaType, options, _ := mime.ParseMediaType(contentType)
 	if strings.HasPrefix(mediaType, "multipart/") && options["boundary"] != "" { // PHP sends an array as a multipart form, and browsers do so for a FormData
@@ -45,7 +46,8 @@ func eachBodyField(contentType string, body []byte, visit func(field) error) err
 	return eachFormField(string(body), visit)
 }
 
-// isUTF16Object reports whether body starts like a JSON object in UTF-16, the encoding in which Windows PowerShell saves files.
+// isUTF16Object reports whether body starts like a JSON object in UTF-16, the encoding in which
+// Windows PowerShell saves files.
 func isUTF16Object(body []byte) bool {
 	for _, start := range []string{"\xff\xfe{\x00", "\xfe\xff\x00{", "{\x00", "\x00{"} {
 		if bytes.HasPrefix(body, []byte(start)) {
@@ -95,7 +97,8 @@ func eachPart(in *multipart.Reader, visit func(field) error) error {
 	}
 }
 
-// eachJSONField calls visit for each field of a JSON object, in order. It does not decode into a map, which would hide duplicate names.
+// eachJSONField calls visit for each field of a JSON object, in order. It does not decode into a
+// map, which would hide duplicate names.
 func eachJSONField(body []byte, visit func(field) error) error {
 	var raw json.RawMessage
 	if err := json.Unmarshal(body, &raw); err != nil {

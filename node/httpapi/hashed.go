@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// For a hashed key, a value of 32 hex digits is ambiguous: it may be a secret or the hash of one. If neither reading matches a known customer, as at a
-// signup, the value is read as a secret. The caller may have meant a hash, so responses say how the value was read.
+// For a hashed key, a value of 32 hex digits is ambiguous: it may be a secret or the hash of one.
+// If neither reading matches a known customer, as at a signup, the value is read as a secret. The
+// caller may have meant a hash, so responses say how the value was read.
 
 // readAs returns the response field read_as.
 func readAs(assumedSecret bool) string {
@@ -22,15 +23,16 @@ func readAs(assumedSecret bool) string {
 	return ""
 }
 
-// assumesSecret calls account.AssumesSecret before a write. It first waits until the node has started, because a starting node does not know all
-// customers yet.
+// assumesSecret calls account.AssumesSecret before a write. It first waits until the node has
+// started, because a starting node does not know all customers yet.
 func (s *API) assumesSecret(ctx context.Context, name, value string) (bool, error) {
 	err := account.AwaitStart(ctx, s.accounts)
 	return account.AssumesSecret(s.accounts, name, value), err
 }
 
-// confirmSecret resolves the customer of a top-up again if the first attempt found no known customer. It waits for the node to finish starting first, as
-// that attempt may have seen incomplete data.
+// confirmSecret resolves the customer of a top-up again if the first attempt found no known
+// customer. It waits for the node to finish starting first, as that attempt may have seen
+// incomplete data.
 func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *decision.Result) error {
 	if !decision.AssumedSecret(res) {
 		return nil
@@ -41,8 +43,9 @@ func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *dec
 	return s.decisions.Do(req, res)
 }
 
-// resolveHashes interprets the values in an import that look like a hash but match no known customer. They are read as secrets, except in a usage
-// export, whose released format writes hashes without a prefix. It adds one warning for each of the two interpretations that it uses.
+// resolveHashes interprets the values in an import that look like a hash but match no known
+// customer. They are read as secrets, except in a usage export, whose released format writes hashes
+// without a prefix. It adds one warning for each of the two interpretations that it uses.
 func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 	if err := account.AwaitStart(ctx, s.accounts); err != nil {
 		return err

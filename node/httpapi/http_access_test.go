@@ -15,8 +15,8 @@ import (
 
 func refused(status int) bool { return status == 401 || status == 403 }
 
-// If other machines can reach the node, or the Host header suggests DNS rebinding, a caller without a token can only take, check, and use the other
-// public routes, such as the health checks.
+// If other machines can reach the node, or the Host header suggests DNS rebinding, a caller without
+// a token can only take, check, and use the other public routes, such as the health checks.
 func TestStrangersTakeAndCheckOnly(t *testing.T) {
 	free := []string{"POST /json", "GET /healthcheck", "HEAD /healthcheck", "GET /openapi.json", "HEAD /openapi.json", "POST /v1/take/{limit}/{key}", "POST /v1/take", "GET /v1/check/{limit}", "HEAD /v1/check/{limit}", "POST /v1/check/{limit}",
 		"GET /healthz", "HEAD /healthz", "GET /readyz", "HEAD /readyz", "GET /", "HEAD /", "GET /page/{file}", "HEAD /page/{file}"}
@@ -40,7 +40,8 @@ func TestStrangersTakeAndCheckOnly(t *testing.T) {
 	}
 }
 
-// everyCall returns the method and path of every route. It reads them from the request counters, which are all exported from the start.
+// everyCall returns the method and path of every route. It reads them from the request counters,
+// which are all exported from the start.
 func everyCall(s *harness.Server) (calls []string) {
 	counter := regexp.MustCompile(`_http_requests_total{method="(\w+)",route="([^"]+)",status="200"}`)
 	for _, m := range counter.FindAllStringSubmatch(s.Page(), -1) {
@@ -59,8 +60,8 @@ func TestThisMachineAloneIsNoOperator(t *testing.T) {
 	}
 }
 
-// On loopback, the API works without any token setup. Cross-site requests are still rejected: a browser lets a web page send them, even though the page
-// cannot read the response.
+// On loopback, the API works without any token setup. Cross-site requests are still rejected: a
+// browser lets a web page send them, even though the page cannot read the response.
 func TestOnLoopbackTheAPINeedsNoToken(t *testing.T) {
 	s := harness.IdleServer(t, fixture.Config(t))
 	for _, host := range []string{"127.0.0.1:8080", "[::1]:8080", "localhost", "LocalHost:8080", "[::ffff:127.0.0.1]:8080"} {

@@ -22,7 +22,8 @@ func slow(t *testing.T) config.Config {
 	return c
 }
 
-// Parameters in a body have the same effect as in the query. A known parameter is either applied or rejected, and never silently dropped.
+// Parameters in a body have the same effect as in the query. A known parameter is either applied or
+// rejected, and never silently dropped.
 func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	for i, c := range []struct{ call, body, want string }{
@@ -83,7 +84,8 @@ func TestABucketShowsWhatIsReserved(t *testing.T) {
 	}
 }
 
-// An API key maps to the same bucket in a path, as a named parameter, in a batch and in a check. No response reveals the key.
+// An API key maps to the same bucket in a path, as a named parameter, in a batch and in a check. No
+// response reveals the key.
 func TestAnAPIKeyHasOneBucket(t *testing.T) {
 	conf := slow(t)
 	n := harness.StartNode(t, conf)

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// One reservation before an LLM call and one settlement after it cover all limits of a group. The group's ID is based on that of its first reservation.
+// One reservation before an LLM call and one settlement after it cover all limits of a group. The
+// group's ID is based on that of its first reservation.
 func TestAGroupIsReservedAndSettled(t *testing.T) {
 	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(fixture.GatewayLimits))

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Support and billing staff assign a plan to a customer, read the usage, add a top-up, and block the customer.
+// Support and billing staff assign a plan to a customer, read the usage, add a top-up, and block
+// the customer.
 func TestPlansOverHTTP(t *testing.T) {
 	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(fixture.GatewayLimits+`

@@ -41,8 +41,8 @@ func TestRatingsAnswerAsDocumented(t *testing.T) {
 		`ratings_requests_total{result="limited"} 0`, `ratings_refused_votes_total{reason="clock"} 0`)
 }
 
-// Every vote takes one token from its rater or, for an anonymous vote, from the client's address. If the bucket is empty, the response is that of a
-// denied take, and the vote is not recorded.
+// Every vote takes one token from its rater or, for an anonymous vote, from the client's address.
+// If the bucket is empty, the response is that of a denied take, and the vote is not recorded.
 func TestAVoteTakesAToken(t *testing.T) {
 	n := take100(t)
 	n.Call(t, "POST", "/v1/take/per-user/alice?cost=98", "")

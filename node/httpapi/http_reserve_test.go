@@ -24,7 +24,8 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	}
 	unknown, ended := idOfAnother(t, n.Config, 0), idOfAnother(t, n.Config, -10*time.Minute)
 	waiting := idOfAnother(t, n.Config, 0)
-	// Settling an unknown ID leaves a placeholder that waits for the reservation, as happens when the member that made the reservation is unreachable.
+	// Settling an unknown ID leaves a placeholder that waits for the reservation, as happens when
+	// the member that made the reservation is unreachable.
 	if _, err := n.Settle(waiting, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,8 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	)
 }
 
-// idOfAnother returns the ID of a reservation made by another node of the cluster, whose wall clock is ahead by the given duration.
+// idOfAnother returns the ID of a reservation made by another node of the cluster, whose wall clock
+// is ahead by the given duration.
 func idOfAnother(t testing.TB, c config.Config, ahead time.Duration) string {
 	t.Helper()
 	c.WallAhead = ahead

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Each token grants access to its own routes, and the operator token to all routes, regardless of the listen address and the host name.
+// Each token grants access to its own routes, and the operator token to all routes, regardless of
+// the listen address and the host name.
 func TestATokenOpensWhatItIsFor(t *testing.T) {
 	c := fixture.WithTokens(t)
 	for _, c.HTTP = range []string{"127.0.0.1:8080", "10.0.0.1:8080"} {

@@ -10,10 +10,12 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// idempotencyHeader is read only by charges, credits and top-ups. Gateways forward their users' headers, and a replayed take would be free.
+// idempotencyHeader is read only by charges, credits and top-ups. Gateways forward their users'
+// headers, and a replayed take would be free.
 const idempotencyHeader = "Idempotency-Key"
 
-// headerKey returns the value of idempotencyHeader, without the quotes that the IETF draft puts around it.
+// headerKey returns the value of idempotencyHeader, without the quotes that the IETF draft puts
+// around it.
 func headerKey(r *http.Request) string {
 	if values := r.Header[idempotencyHeader]; len(values) > 0 {
 		return strings.Trim(values[0], `"`)
@@ -26,7 +28,8 @@ func (s *API) hasKey(req *decision.Request, args decision.Args) bool {
 	return req.IdempotencyKey != "" || args.Value(decision.IdempotencyArg) != "" && s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg)
 }
 
-// reportIgnoredKeys names, in a response header, the idempotency keys of a call that the decision ignored.
+// reportIgnoredKeys names, in a response header, the idempotency keys of a call that the decision
+// ignored.
 func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	op, ignored := c.req.Op, c.res.Key == decision.KeyIgnored
 	if op == decision.TopUp || op == decision.Read {
@@ -42,7 +45,8 @@ func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	s.reportIgnored(w, op.String(), names)
 }
 
-// ageOf returns the age of the take that a refund undoes, or 0. It is in a header, because older nodes reject an unknown parameter.
+// ageOf returns the age of the take that a refund undoes, or 0. It is in a header, because older
+// nodes reject an unknown parameter.
 func ageOf(r *http.Request) (time.Duration, error) {
 	text := r.Header.Get(api.HeaderAge)
 	ms, err := strconv.ParseUint(text, 10, 40)

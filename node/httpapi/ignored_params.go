@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// The first release ignored the body of a take, a credit, a reservation and a settlement, so existing programs may send arbitrary content in it. These
-// routes therefore read the fields that they know, and report the others as ignored.
+// The first release ignored the body of a take, a credit, a reservation and a settlement, so
+// existing programs may send arbitrary content in it. These routes therefore read the fields that
+// they know, and report the others as ignored.
 
 // bodyRules says what a route reads from a body.
 type bodyRules struct {
@@ -37,8 +38,9 @@ func (names *ignoredNames) add(name string) {
 	}
 }
 
-// addBody returns the query's parameters with the known fields of the body. The query wins where both have a name. A malformed body or an
-// invalid known field is an error unless the query gives the amount, because the request could be undercounted.
+// addBody returns the query's parameters with the known fields of the body. The query wins where
+// both have a name. A malformed body or an invalid known field is an error unless the query gives
+// the amount, because the request could be undercounted.
 func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args, rules bodyRules) (decision.Args, error) {
 	if body.err != nil {
 		return nil, body.err

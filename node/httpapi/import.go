@@ -18,7 +18,8 @@ import (
 // maxImport is the size of the largest import, in bytes.
 const maxImport = 256 << 20
 
-// maxRepeated is the maximum number of warnings about customers that appear in several rows of an import.
+// maxRepeated is the maximum number of warnings about customers that appear in several rows of an
+// import.
 const maxRepeated = 10
 
 // importPlans handles POST /-/plans, whose body is CSV. It applies all rows or none.

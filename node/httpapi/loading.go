@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
-// This file declines requests while the node is loading, or is not ready for a caller who requires that.
+// This file declines requests while the node is loading, or is not ready for a caller who requires
+// that.
 
 // dataUse is what a route does with the node's data.
 type dataUse uint8
@@ -27,7 +28,8 @@ const (
 
 const checkPattern = "/v1/check/{limit}"
 
-// aboutTheNode lists the routes that show or operate the node itself, apart from those that are open to everyone.
+// aboutTheNode lists the routes that show or operate the node itself, apart from those that are
+// open to everyone.
 var aboutTheNode = []string{
 	"/v1/cluster", "/v1/status", "/v1/stats", "/v1/limits", "/v1/top", "/v1/denials",
 	"/-/forget/{node}", "/-/reload", "/-/refill", "/-/failover",
@@ -51,7 +53,8 @@ var (
 		Detail: "this node is not ready; nothing was changed; retry on another node, or without " + api.HeaderRequireReady}
 )
 
-// serveWithData runs the handler of a request if the node may decide it, and otherwise declines the request.
+// serveWithData runs the handler of a request if the node may decide it, and otherwise declines the
+// request.
 func (s *API) serveWithData(at *route, m *method, w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	switch {
 	case m.use == needsNoData:
@@ -67,8 +70,8 @@ func (s *API) serveWithData(at *route, m *method, w http.ResponseWriter, r *http
 	return m.handle(w, r, rest)
 }
 
-// requiresReady ignores the header in a proxy's check. Proxies copy their visitors' headers and fail open on 503, so a visitor could evade all limits
-// during a partition.
+// requiresReady ignores the header in a proxy's check. Proxies copy their visitors' headers and
+// fail open on 503, so a visitor could evade all limits during a partition.
 func requiresReady(at *route, r *http.Request) bool {
 	return slices.Contains(r.Header[requireReadyHeader], "1") && (at.pattern != checkPattern || r.Header["X-Forwarded-For"] == nil)
 }
@@ -84,8 +87,8 @@ func (s *API) isReady() bool {
 	return state == api.Ready
 }
 
-// patienceOf returns how long a request may wait. Most of an announced timeout is left for the network and the decision: a strict limit can need
-// three of its four seconds.
+// patienceOf returns how long a request may wait. Most of an announced timeout is left for the
+// network and the decision: a strict limit can need three of its four seconds.
 func patienceOf(r *http.Request) time.Duration {
 	ms, err := strconv.ParseUint(r.Header.Get(timeoutHeader), 10, 32)
 	if err != nil {
@@ -94,7 +97,8 @@ func patienceOf(r *http.Request) time.Duration {
 	return time.Duration(ms) * time.Millisecond / 4
 }
 
-// connOf returns the connection of a request, or nil if the request did not come through one of the node's listeners.
+// connOf returns the connection of a request, or nil if the request did not come through one of the
+// node's listeners.
 func connOf(w http.ResponseWriter, r *http.Request) net.Conn {
 	if fast, ok := w.(interface{ NetConn() net.Conn }); ok {
 		return fast.NetConn()
@@ -135,8 +139,9 @@ func (s *API) declineBatch(w http.ResponseWriter, r *http.Request) (int, error) 
 	return s.writeBatch(w, &all, results), nil
 }
 
-// mustHangUp reports whether a request that has failed with err must get no response. Proxies and the Worker try their next node only if this one
-// looks unreachable. Cloudflare adds CF-Worker to a Worker's requests, and the full JavaScript client differs by announcing its timeout.
+// mustHangUp reports whether a request that has failed with err must get no response. Proxies and
+// the Worker try their next node only if this one looks unreachable. Cloudflare adds CF-Worker to a
+// Worker's requests, and the full JavaScript client differs by announcing its timeout.
 func mustHangUp(at *route, r *http.Request, err error) bool {
 	isWorker := r.Header["Cf-Worker"] != nil && r.Header[timeoutHeader] == nil
 	return errors.Is(err, decision.ErrLoading) && (at.pattern == checkPattern || isWorker)

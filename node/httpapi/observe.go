@@ -18,8 +18,9 @@ import (
 
 const observeHelp = `expected ?status=404, or the body {"responses":[{"status":404,"request":"peer=203.0.113.7&path=%2Flogin"}]}`
 
-// observe is POST /v1/observe/{limit}/{key}?status=404, which reports a response to the limits whose count_when has a status. It names the request
-// as a take does if it has a key or a description, and otherwise as a check does. Without a status, its body is a batch.
+// observe is POST /v1/observe/{limit}/{key}?status=404, which reports a response to the limits
+// whose count_when has a status. It names the request as a take does if it has a key or a
+// description, and otherwise as a check does. Without a status, its body is a batch.
 func (s *API) observe(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	name, text, err := bucketPath(r, rest)
 	if err != nil {
@@ -64,7 +65,8 @@ func observeExample(_ decision.Op, name string, keys []string) string {
 	return example
 }
 
-// identify gives c.req the keys and the attributes of the request that was answered. args are the parameters of its take.
+// identify gives c.req the keys and the attributes of the request that was answered. args are the
+// parameters of its take.
 func (s *API) identify(c *call, args decision.Args) error {
 	description, err := caller.Single(c.request, requestHeader)
 	switch {

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// Responses describe windows with a custom duration, months that start on another day, and several thresholds in warn_at.
+// Responses describe windows with a custom duration, months that start on another day, and several
+// thresholds in warn_at.
 func TestAnswersAboutOwnWindows(t *testing.T) {
 	file, _, err := config.Parse("", []byte(`
 limits:

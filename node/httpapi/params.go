@@ -40,7 +40,8 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 	return readParamsWith(w, r, "")
 }
 
-// readParamsWith is like readParams, but keeps the value of one body field as raw JSON text. The parameter nested names that field.
+// readParamsWith is like readParams, but keeps the value of one body field as raw JSON text. The
+// parameter nested names that field.
 func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
 	return paramsOf(r, receive(w, r, nil), nested)
 }
@@ -112,8 +113,8 @@ func readBool(r *http.Request, name string) (value, given bool, err error) {
 	return text == "true", true, err
 }
 
-// readCount reads the named query parameter, an integer in the range [1, most]. The argument without is the default, which it returns if the parameter is
-// absent.
+// readCount reads the named query parameter, an integer in the range [1, most]. The argument
+// without is the default, which it returns if the parameter is absent.
 func readCount(r *http.Request, name string, without, most int) (int, error) {
 	query, err := readQuery(r, "?"+name+"="+strconv.Itoa(without))
 	if err != nil || !query.Has(name) {
@@ -126,8 +127,8 @@ func readCount(r *http.Request, name string, without, most int) (int, error) {
 	return n, nil
 }
 
-// unreadable turns a parsing error into a 400 response, whose message is err in the given format. If err is nil, an *api.Refusal or an
-// *http.MaxBytesError, it is returned unchanged.
+// unreadable turns a parsing error into a 400 response, whose message is err in the given format.
+// If err is nil, an *api.Refusal or an *http.MaxBytesError, it is returned unchanged.
 func unreadable(err error, format string) error {
 	if err == nil || errors.As(err, new(*api.Refusal)) || errors.As(err, new(*http.MaxBytesError)) {
 		return err
@@ -135,7 +136,8 @@ func unreadable(err error, format string) error {
 	return api.Refuse(format, err)
 }
 
-// plainNumber rewrites a whole number as plain digits, and returns any other text unchanged. Languages without an integer type send 50.0 or 5e+06.
+// plainNumber rewrites a whole number as plain digits, and returns any other text unchanged.
+// Languages without an integer type send 50.0 or 5e+06.
 func plainNumber(text string) string {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return strconv.FormatFloat(f, 'f', -1, 64)

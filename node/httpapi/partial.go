@@ -8,7 +8,8 @@ import (
 
 const partialParam = "partial"
 
-// complete makes an export fail if the node's data is known to be partial, unless the query has partial=true. The handler does not see the parameter.
+// complete makes an export fail if the node's data is known to be partial, unless the query has
+// partial=true. The handler does not see the parameter.
 func (s *API) complete(export handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (_ int, err error) {
 		acceptsPartial := false
@@ -28,7 +29,8 @@ func (s *API) complete(export handler) handler {
 	}
 }
 
-// warnIfPartial returns why the node's data is known to be partial, or "", and adds that to the response.
+// warnIfPartial returns why the node's data is known to be partial, or "", and adds that to the
+// response.
 func (s *API) warnIfPartial(w http.ResponseWriter) string {
 	missing := s.start.Data().Missing
 	if missing != "" {

@@ -32,13 +32,15 @@ func plansOf(set *limit.InForce) (all []api.Plan) {
 	return all
 }
 
-// customerPath parses the path segment {customer}, such as org=acme, into the name of a key and its value.
+// customerPath parses the path segment {customer}, such as org=acme, into the name of a key and its
+// value.
 func (s *API) customerPath(r *http.Request, rest string) (key, value string, err error) {
 	text, err := pathText(r, rest)
 	key, value, _ = strings.Cut(text, "=")
 	key = strings.TrimSpace(key)
 	if trimmed := strings.TrimSpace(value); trimmed != value && !s.knows(key, value) {
-		// Surrounding spaces are usually a typo, so drop them. A key from a query can contain spaces, so a known customer keeps them.
+		// Surrounding spaces are usually a typo, so drop them. A key from a query can contain
+		// spaces, so a known customer keeps them.
 		value = trimmed
 	}
 	if err != nil || key == "" || value == "" {
@@ -66,8 +68,9 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 	return reply(w, body)
 }
 
-// setCustomer handles PUT /-/plans/{customer} with any of {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. Omitted fields stay
-// unchanged. A block may have blocked_for or blocked_until.
+// setCustomer handles PUT /-/plans/{customer} with any of
+// {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. Omitted fields stay unchanged.
+// A block may have blocked_for or blocked_until.
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	p, err := readParamsWith(w, r, "overrides")
 	if err == nil {
@@ -92,8 +95,9 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 	return s.change(w, r, rest, c)
 }
 
-// readOverrides parses overrides, which have the same form as a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}. An
-// object may also have "for" or "until".
+// readOverrides parses overrides, which have the same form as a plan:
+// {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}. An object may also
+// have "for" or "until".
 func readOverrides(text string) (map[string]*account.Override, error) {
 	const help = `expected {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m","for":"7d"}}, or {"LIMIT":null} to remove an override`
 	all := map[string]*account.Override{}
@@ -134,7 +138,8 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 	})
 }
 
-// clearCustomer handles DELETE /-/plans/{customer}, which removes the plan, the block and all overrides.
+// clearCustomer handles DELETE /-/plans/{customer}, which removes the plan, the block and all
+// overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	if r.URL.Query().Has("overrides") {
 		return 0, api.Refuse(`DELETE does not accept overrides, because it also removes the plan and the block; to remove one override, PUT {"overrides":{"LIMIT":null}}`)
@@ -142,7 +147,8 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 	return s.change(w, r, rest, account.Change{Plan: new(string), Blocked: new(string), Clear: true})
 }
 
-// noParams rejects any parameter of a destructive call, as the caller may expect it to narrow the effect.
+// noParams rejects any parameter of a destructive call, as the caller may expect it to narrow the
+// effect.
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	p, err := readParams(w, r)
 	if err == nil && len(p) > 0 {
@@ -181,7 +187,8 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	return reply(w, body)
 }
 
-// otherEntries returns the names under which limits count a customer, apart from the one that responses show.
+// otherEntries returns the names under which limits count a customer, apart from the one that
+// responses show.
 func (s *API) otherEntries(c *account.Change) (names []string) {
 	values, _, err := account.Entries(s.accounts, c)
 	if err != nil {
@@ -216,7 +223,8 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes, ReadAs: was.ReadAs})
 }
 
-// customerOf is like accountOf, but rejects an IPv4 network of several clients, because usage is counted for each address.
+// customerOf is like accountOf, but rejects an IPv4 network of several clients, because usage is
+// counted for each address.
 func (s *API) customerOf(key, value string) (api.Customer, error) {
 	if err := s.accounts.CheckClient(key, value); err != nil {
 		return api.Customer{}, err
@@ -233,8 +241,8 @@ func (s *API) accountOf(key, value string) (api.Customer, error) {
 	return s.entryBody(key, value, values[0]), nil
 }
 
-// entryOf is like accountOf, but shows the stored account that a change refers to. The two can differ after the prefix length of an IP key was edited; see
-// account.Entries.
+// entryOf is like accountOf, but shows the stored account that a change refers to. The two can
+// differ after the prefix length of an IP key was edited; see account.Entries.
 func (s *API) entryOf(c *account.Change) (api.Customer, error) {
 	values, _, err := account.Entries(s.accounts, c)
 	if err != nil {
@@ -243,7 +251,8 @@ func (s *API) entryOf(c *account.Change) (api.Customer, error) {
 	return s.entryBody(c.Key, c.Value, values[0]), nil
 }
 
-// entryBody returns the response about the customer key=value. The parameter stored is the normalized value under which the customer's account is stored.
+// entryBody returns the response about the customer key=value. The parameter stored is the
+// normalized value under which the customer's account is stored.
 func (s *API) entryBody(key, value, stored string) api.Customer {
 	a := s.Customers.Account(strings.ToLower(key), stored)
 	body := s.customerBody(&a)

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
-// withProxies trusts addresses that cannot be merged, in descending order. The last two are 10.0.0.3 and 10.0.0.1.
+// withProxies trusts addresses that cannot be merged, in descending order. The last two are
+// 10.0.0.3 and 10.0.0.1.
 func withProxies(count int) func(*config.Config) {
 	return func(c *config.Config) {
 		c.TrustedProxies = nil

@@ -95,7 +95,8 @@ func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int
 	return reply(t.w, body)
 }
 
-// exportRatings handles GET /-/ratings. It sends a Content-Length, because a proxy that uses HTTP/1.0 could not notice a truncated file otherwise.
+// exportRatings handles GET /-/ratings. It sends a Content-Length, because a proxy that uses
+// HTTP/1.0 could not notice a truncated file otherwise.
 func (s *API) exportRatings(t *transfer) (int, error) {
 	var file bytes.Buffer
 	if err := ratingcsv.Write(&file, private.RatingsOf(s.Ratings).Totals()); err != nil {

@@ -9,11 +9,13 @@ import (
 	"github.com/openclaw/edge/node/rating"
 )
 
-// These routes are outside /v1/ratings, where every name is a subject, and where older nodes would ignore their parameters.
+// These routes are outside /v1/ratings, where every name is a subject, and where older nodes would
+// ignore their parameters.
 
 const lookupHelp = `expected {"subjects":["latte","mocha"],"rater":"alice"}, where rater is optional`
 
-// lookUpRatings handles POST /v1/rating-lookup. The subjects may not fit into a URL, and access logs should not have the rater.
+// lookUpRatings handles POST /v1/rating-lookup. The subjects may not fit into a URL, and access
+// logs should not have the rater.
 func (s *API) lookUpRatings(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	body, err := readBody(w, r)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// rendered holds the JSON fragments of a take's response that are constant for a limit, so that they are formatted only once.
+// rendered holds the JSON fragments of a take's response that are constant for a limit, so that
+// they are formatted only once.
 type rendered struct {
 	limit  string // from the field "limit" up to the value of "key"
 	terms  string // the capacity, the refill rate and related fields
@@ -54,8 +55,8 @@ func (s *API) headerOptions() headers.Options {
 	return headers.Options{Legacy: s.LegacyHeaders, UnixReset: s.UnixReset, Limiter: s.Limiter}
 }
 
-// fixedField is a constant response header, in both forms that a response may need: values for http.Header, and text for headers.Adder. Both are shared,
-// and must not be modified.
+// fixedField is a constant response header, in both forms that a response may need: values for
+// http.Header, and text for headers.Adder. Both are shared, and must not be modified.
 type fixedField struct {
 	name   string
 	values []string
@@ -71,7 +72,8 @@ var (
 	jsonField    = newFixedField("Content-Type", "application/json")
 )
 
-// writeHead writes the status, the header fields of a decision and the additional field in its last parameter. It returns the status.
+// writeHead writes the status, the header fields of a decision and the additional field in its last
+// parameter. It returns the status.
 func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options, more *fixedField) int {
 	if direct, ok := w.(headers.Adder); ok {
 		direct.AddHeader(more.name, more.text)

@@ -8,13 +8,14 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// strictTimeout is how long a client must be willing to wait for a strict limit, in milliseconds. It is one second longer than the node's own timeout.
+// strictTimeout is how long a client must be willing to wait for a strict limit, in milliseconds.
+// It is one second longer than the node's own timeout.
 const strictTimeout = 4000
 
 var timeoutHeader = http.CanonicalHeaderKey(api.HeaderTimeout)
 
-// checkTimeout rejects a call that may wait for the coordinator of strict limits, if its client would not wait that long. See api.HeaderTimeout.
-// req is nil for a call that names a reservation.
+// checkTimeout rejects a call that may wait for the coordinator of strict limits, if its client
+// would not wait that long. See api.HeaderTimeout. req is nil for a call that names a reservation.
 func (s *API) checkTimeout(w http.ResponseWriter, r *http.Request, req *decision.Request) error {
 	if !s.Limiter.HasStrict() || r.Header[timeoutHeader] == nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 )
 
-// topUp handles POST /v1/topup/{limit}/{key}?tokens=50, which adds tokens to the key's quota until its window ends.
+// topUp handles POST /v1/topup/{limit}/{key}?tokens=50, which adds tokens to the key's quota until
+// its window ends.
 func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 	if err := s.confirmSecret(c.request.Context(), &c.req, &c.res); err != nil {
 		return 0, err

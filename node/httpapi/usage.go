@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// bucket handles GET /v1/buckets/{limit}/{key}, which reads a bucket without consuming tokens. For a group, it returns the bucket of each limit that is
-// not in shadow mode.
+// bucket handles GET /v1/buckets/{limit}/{key}, which reads a bucket without consuming tokens. For
+// a group, it returns the bucket of each limit that is not in shadow mode.
 func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	s.setRateLimit(w.Header(), &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
@@ -30,7 +30,8 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, all)
 }
 
-// reset handles POST /v1/reset/{limit}/{key}. It responds with the state of the buckets after the reset.
+// reset handles POST /v1/reset/{limit}/{key}. It responds with the state of the buckets after the
+// reset.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	// Limits must not be nil, as clients reject null.
 	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)}
@@ -56,7 +57,8 @@ func (s *API) bucketBody(c *call, i int) api.Bucket {
 	return body
 }
 
-// usage handles GET /v1/usage?org=acme&window=previous. It reports each limit whose keys are all in the query.
+// usage handles GET /v1/usage?org=acme&window=previous. It reports each limit whose keys are all in
+// the query.
 func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readParams(w, r)
 	if err != nil {

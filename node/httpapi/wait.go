@@ -17,7 +17,8 @@ import (
 // answerTimeout is the time allowed for writing the response after a wait has ended.
 const answerTimeout = 10 * time.Second
 
-// errCallerGone has the status that nginx logs for a closed connection. It appears in the metrics, where it must not look like a fault of the node.
+// errCallerGone has the status that nginx logs for a closed connection. It appears in the metrics,
+// where it must not look like a fault of the node.
 var errCallerGone = &api.Refusal{Status: 499, Code: api.CodeNotApplied, Detail: "the connection was closed before the request's turn; nothing was taken"}
 
 // wait returns the handler of POST /v1/wait/take or /v1/wait/reserve.
@@ -40,8 +41,9 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 				return errCallerGone
 			}
 			if err == nil && op == decision.Reserve && res.Allowed && s.decisions.MayBeStrict(req) {
-				// Settling on a strict limit needs a longer timeout. A client usually learns that from a 428 response to its reservation, but a queued one
-				// has received none, so announce the timeout here.
+				// Settling on a strict limit needs a longer timeout. A client usually learns that
+				// from a 428 response to its reservation, but a queued one has received none, so
+				// announce the timeout here.
 				w.Header()[api.HeaderTimeout] = []string{strconv.Itoa(strictTimeout)}
 			}
 			return err

@@ -1,13 +1,15 @@
-// Package lane is the HTTP fast path. It serves short HTTP/1.1 requests on their connection, at about half the CPU cost of net/http, and
-// calls the same handler.
+// Package lane is the HTTP fast path. It serves short HTTP/1.1 requests on their connection, at
+// about half the CPU cost of net/http, and calls the same handler.
 //
-// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32 KiB and 100 lines, and a body only if that has
-// arrived with the header. Every connection starts on the fast path, the "lane". It is handed to net/http permanently at the first request of any
+// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32
+// KiB and 100 lines, and a body only if that has arrived with the header. Every connection starts
+// on the fast path, the "lane". It is handed to net/http permanently at the first request of any
 // other kind, such as one that is malformed, or has Connection: close, Transfer-Encoding or Expect.
 //
-// A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
-// when the handler returns. A panic with http.ErrAbortHandler closes the connection instead. Connection: close in a response ends the
-// connection, but is left out while pipelined requests are waiting.
+// A handler must not change the request, and may keep only its strings. The request's context is
+// never canceled. The response is sent when the handler returns. A panic with http.ErrAbortHandler
+// closes the connection instead. Connection: close in a response ends the connection, but is left
+// out while pipelined requests are waiting.
 //
 //	lane.go      the listener
 //	session.go   one connection, with or without TLS
@@ -26,8 +28,9 @@ import (
 	"time"
 )
 
-// Listener serves connections on the fast path. Its Accept returns only those that must be handed to net/http. Closing it ends the fast path's
-// connections, after responding to the requests that are being handled.
+// Listener serves connections on the fast path. Its Accept returns only those that must be handed
+// to net/http. Closing it ends the fast path's connections, after responding to the requests that
+// are being handled.
 type Listener struct {
 	Config
 	accepted chan net.Conn
@@ -52,8 +55,8 @@ type Config struct {
 	Idle    time.Duration                  // maximum idle time between requests
 	Log     *slog.Logger
 
-	// TLS, if set, makes the listener terminate TLS. A connection that negotiates HTTP/2 goes to net/http at once, so the server's
-	// TLSConfig must list h2.
+	// TLS, if set, makes the listener terminate TLS. A connection that negotiates HTTP/2 goes to
+	// net/http at once, so the server's TLSConfig must list h2.
 	TLS *tls.Config
 }
 

@@ -39,7 +39,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%.400s%x", text, sha256.Sum256(text)) // net/http sends a long response in chunks
 }
 
-// served starts a server on loopback, with or without the fast path. in counts the connections that reach net/http.
+// served starts a server on loopback, with or without the fast path. in counts the connections that
+// reach net/http.
 func served(t testing.TB, withLane bool, timeout time.Duration) (address string, in *atomic.Int64, srv *http.Server) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -95,7 +96,8 @@ func post(key, lines, body string) string {
 	return "POST /v1/take/a/" + key + " HTTP/1.1\r\nHost: a\r\n" + lines + "\r\n" + body
 }
 
-// staying lists request streams that the fast path serves completely, without handing the connection to net/http.
+// staying lists request streams that the fast path serves completely, without handing the
+// connection to net/http.
 var staying = []string{
 	post("u1%40example.com", "", "") + post("2001%3Adb8%3A%3A%2F64?cost=1", "", "") + post("b?user=a%20b+c&x=%zz?", "", "") + take,
 	post("Zo%C3%AB%20%25%3F%00", "", "") + post("%c3", "", "") + post("%3f", "", "") + post("it's(me)!*", "", "") + post("a|b#c\xff%20", "", "") + post("b?", "", "") + post("b??", "", ""),
@@ -201,7 +203,8 @@ func TestAStopEndsIdleConnections(t *testing.T) {
 	}
 }
 
-// Close waits for a handler that outlasts closeGrace, as one for a strict limit can. Its response is sent, and the next request is not begun.
+// Close waits for a handler that outlasts closeGrace, as one for a strict limit can. Its response
+// is sent, and the next request is not begun.
 func TestCloseAnswersAWaitingRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()

@@ -10,9 +10,11 @@ import (
 	"strings"
 )
 
-// request is the request that is being served. Its memory is reused for the next request, except for its strings, which a handler may keep.
+// request is the request that is being served. Its memory is reused for the next request, except
+// for its strings, which a handler may keep.
 //
-// Requests on one connection tend to be similar, so a line that equals the same line of the previous request is not parsed again.
+// Requests on one connection tend to be similar, so a line that equals the same line of the
+// previous request is not parsed again.
 type request struct {
 	http.Request
 	buf    []byte // bytes that have been received and not yet consumed
@@ -74,13 +76,15 @@ const (
 // room returns the unused part of the buffer, for the next read.
 func (r *request) room() []byte { return r.buf[len(r.buf):cap(r.buf)] }
 
-// next discards the request that has been served, and moves any pipelined bytes to the start of the buffer.
+// next discards the request that has been served, and moves any pipelined bytes to the start of the
+// buffer.
 func (r *request) next() {
 	r.buf, r.fresh = r.buf[:copy(r.buf, r.buf[r.size:])], false
 }
 
-// hasBegun reports whether the start of a request has been received. It mimics net/http, which waits for four bytes before it starts on any request
-// but the first. After a POST, line breaks among those four bytes are discarded, because some old clients send an extra empty line.
+// hasBegun reports whether the start of a request has been received. It mimics net/http, which
+// waits for four bytes before it starts on any request but the first. After a POST, line breaks
+// among those four bytes are discarded, because some old clients send an extra empty line.
 func (r *request) hasBegun() bool {
 	if !r.fresh && len(r.buf) > 3 {
 		r.fresh = true
@@ -129,11 +133,12 @@ func (r *request) read(paths []string) form {
 	return whole
 }
 
-// hasBareEnd reports whether b has a line that ends in \n without \r. Parsing such a request is left to net/http.
+// hasBareEnd reports whether b has a line that ends in \n without \r. Parsing such a request is
+// left to net/http.
 func hasBareEnd(b []byte) bool { return bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) }
 
-// readHeader parses the header lines, and reports whether the fast path can serve the request. If only values differ from the previous header, it
-// updates them in place instead of rebuilding the map.
+// readHeader parses the header lines, and reports whether the fast path can serve the request. If
+// only values differ from the previous header, it updates them in place instead of rebuilding the map.
 func (r *head) readHeader(text []byte) bool {
 	before, same := r.used, !r.joined
 	for r.used = 0; len(text) > 0; r.used++ {
@@ -187,7 +192,8 @@ func (r *head) fillHeader() bool {
 	return r.host != ""
 }
 
-// read parses one header line. It returns false if the line is unusual, or names a header that net/http must handle.
+// read parses one header line. It returns false if the line is unusual, or names a header that
+// net/http must handle.
 func (l *line) read(text string) bool {
 	name, value, _ := strings.Cut(text, ":")
 	value, ok := strings.CutSuffix(value, "\r\n")

@@ -29,14 +29,16 @@ type field struct {
 	start, end int
 }
 
-// AddHeader adds a header field without the cost of a map and a string. A handler that uses it must not set the same name in Header.
+// AddHeader adds a header field without the cost of a map and a string. A handler that uses it must
+// not set the same name in Header.
 func (w *answer) AddHeader(name string, value []byte) {
 	start := len(w.values)
 	w.values = append(w.values, value...)
 	w.insert(name, start)
 }
 
-// insert adds the field whose value is values[start:], after those of the same name. As in net/http, line breaks become spaces.
+// insert adds the field whose value is values[start:], after those of the same name. As in
+// net/http, line breaks become spaces.
 func (w *answer) insert(name string, start int) {
 	f := field{name, start, len(w.values)}
 	if value := w.values[start:]; bytes.IndexByte(value, '\n') >= 0 || bytes.IndexByte(value, '\r') >= 0 {
@@ -73,7 +75,8 @@ func (w *answer) asksToClose() bool {
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
-// finish encodes the response, with t as its Date, and resets w for the next request. The result is valid until the next call.
+// finish encodes the response, with t as its Date, and resets w for the next request. The result is
+// valid until the next call.
 func (w *answer) finish(t time.Time) []byte {
 	w.WriteHeader(http.StatusOK)
 	if len(w.header) > 0 {

@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
-// session is a connection on the fast path. Its run method reads from the connection, and calls the take method after each read.
+// session is a connection on the fast path. Its run method reads from the connection, and calls the
+// take method after each read.
 type session struct {
 	*Listener
 	conn     net.Conn // the accepted connection
@@ -38,8 +39,8 @@ func newSession(l *Listener, c net.Conn) *session {
 	return s
 }
 
-// serve serves requests until it meets one that the fast path does not support. It returns the connection to hand to net/http, or nil if the
-// connection has ended.
+// serve serves requests until it meets one that the fast path does not support. It returns the
+// connection to hand to net/http, or nil if the connection has ended.
 func (s *session) serve() (next net.Conn) {
 	defer func() {
 		if fault := recover(); fault != nil && fault != http.ErrAbortHandler { //nolint:errorlint // as in net/http
@@ -51,8 +52,8 @@ func (s *session) serve() (next net.Conn) {
 		if !s.awaits(time.Now()) {
 			return nil
 		}
-		// A connection whose handshake failed also goes to net/http, which gets the same error, logs it, and responds to a client that sent plain
-		// HTTP.
+		// A connection whose handshake failed also goes to net/http, which gets the same error,
+		// logs it, and responds to a client that sent plain HTTP.
 		if c.HandshakeContext(context.Background()) != nil || c.ConnectionState().NegotiatedProtocol == "h2" {
 			return c
 		}
@@ -67,8 +68,8 @@ func (s *session) serve() (next net.Conn) {
 	return &begun{s.stream, io.MultiReader(bytes.NewReader(s.rest), s.stream)}
 }
 
-// close closes the connection, and forces that after one second. TLS would otherwise wait 5 s to send its closing alert to a client that does not
-// read, and delay a shutdown.
+// close closes the connection, and forces that after one second. TLS would otherwise wait 5 s to
+// send its closing alert to a client that does not read, and delay a shutdown.
 func (s *session) close() {
 	late := time.AfterFunc(time.Second, func() { s.conn.Close() })
 	defer late.Stop()
@@ -81,7 +82,8 @@ func (s *session) runPlain() {
 	}
 }
 
-// take handles the result of a read. It serves all complete requests in the buffer, and reports whether the caller should read again.
+// take handles the result of a read. It serves all complete requests in the buffer, and reports
+// whether the caller should read again.
 func (s *session) take(n int, err error) bool {
 	if n <= 0 {
 		if errors.Is(err, io.EOF) && s.in.hasBegun() {
@@ -111,8 +113,9 @@ func (s *session) take(n int, err error) bool {
 	}
 }
 
-// prepareToClose reports whether the current response is the last, and sets Connection: close only if so. Unlike net/http, the fast path first answers
-// the rest of a pipeline, unless a handler has waited beyond the time that Close allows for writing.
+// prepareToClose reports whether the current response is the last, and sets Connection: close only
+// if so. Unlike net/http, the fast path first answers the rest of a pipeline, unless a handler has
+// waited beyond the time that Close allows for writing.
 func (s *session) prepareToClose() (isLast bool) {
 	isLate := s.isEnding() && time.Since(s.endedAt) > closeGrace/2
 	if isLate {
@@ -125,7 +128,8 @@ func (s *session) prepareToClose() (isLast bool) {
 	return true
 }
 
-// now returns the current time at half the cost of time.Now. It reads the wall clock once a second, and otherwise only the monotonic clock.
+// now returns the current time at half the cost of time.Now. It reads the wall clock once a second,
+// and otherwise only the monotonic clock.
 func (s *session) now() time.Time {
 	if passed := time.Since(s.clock); passed < time.Second {
 		return s.clock.Add(passed)
@@ -134,8 +138,8 @@ func (s *session) now() time.Time {
 	return s.clock
 }
 
-// awaits prepares for the next read: it sets the deadline, and marks the connection as idle unless a request has begun. It returns false if the
-// connection must end instead.
+// awaits prepares for the next read: it sets the deadline, and marks the connection as idle unless
+// a request has begun. It returns false if the connection must end instead.
 func (s *session) awaits(now time.Time) bool {
 	hasBegun := s.in.hasBegun()
 	if !s.deadline.set(now, hasBegun) || s.isEnding() {
@@ -148,8 +152,8 @@ func (s *session) awaits(now time.Time) bool {
 	return true
 }
 
-// deadline manages a connection's deadline. Setting a deadline costs as much as parsing a request, so the idle deadline is extended at most once a
-// second.
+// deadline manages a connection's deadline. Setting a deadline costs as much as parsing a request,
+// so the idle deadline is extended at most once a second.
 type deadline struct {
 	*Config
 	c     net.Conn
@@ -161,8 +165,9 @@ type deadline struct {
 // restart clears the deadline after a TLS handshake, so that the first request gets the full timeout.
 func (d *deadline) restart() { d.until, d.begun = time.Time{}, false }
 
-// set updates the deadline before a read, and reports whether that succeeded. halfway means that part of a request has been received. Such a request,
-// and the first one on a connection, gets Config.Timeout. Otherwise Config.Idle applies.
+// set updates the deadline before a read, and reports whether that succeeded. halfway means that
+// part of a request has been received. Such a request, and the first one on a connection, gets
+// Config.Timeout. Otherwise Config.Idle applies.
 func (d *deadline) set(now time.Time, halfway bool) bool {
 	switch first := d.until.IsZero(); {
 	case d.begun:
@@ -178,7 +183,8 @@ func (d *deadline) set(now time.Time, halfway bool) bool {
 	return d.c.SetDeadline(d.until) == nil
 }
 
-// begun is a connection that is handed to net/http. Its Read first returns the bytes that the fast path has already received.
+// begun is a connection that is handed to net/http. Its Read first returns the bytes that the fast
+// path has already received.
 type begun struct {
 	net.Conn
 	all io.Reader
@@ -186,7 +192,8 @@ type begun struct {
 
 func (b *begun) Read(p []byte) (int, error) { return b.all.Read(p) }
 
-// CloseWrite lets net/http end TLS cleanly after it has rejected a request that it has not read to the end.
+// CloseWrite lets net/http end TLS cleanly after it has rejected a request that it has not read to
+// the end.
 func (b *begun) CloseWrite() error {
 	if c, ok := b.Conn.(*tls.Conn); ok {
 		return c.CloseWrite()
@@ -194,8 +201,10 @@ func (b *begun) CloseWrite() error {
 	return nil
 }
 
-// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the accepted one.
+// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the
+// accepted one.
 func (b *begun) NetConn() net.Conn { return b.Conn }
 
-// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the accepted one.
+// NetConn returns the wrapped connection, so that a ConnState or ConnContext callback can find the
+// accepted one.
 func (s *socket) NetConn() net.Conn { return s.Conn }

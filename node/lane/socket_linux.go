@@ -10,13 +10,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// run is the read loop on Linux. It avoids two costs of net.Conn, which together make up a fifth of the time for a response:
+// run is the read loop on Linux. It avoids two costs of net.Conn, which together make up a fifth of
+// the time for a response:
 //
-//   - Go's scheduler looks for other work around each system call that may block. These calls never block, so they are made as raw calls.
-//   - net.Conn reads until EAGAIN before it waits. Here, a read that does not fill the buffer is taken to mean that the socket is empty.
+//   - Go's scheduler looks for other work around each system call that may block. These calls never
+//     block, so they are made as raw calls.
+//   - net.Conn reads until EAGAIN before it waits. Here, a read that does not fill the buffer is
+//     taken to mean that the socket is empty.
 //
-// The second shortcut misses a half-close that arrives together with data, because the poller reports both in one event. So a session that assumes an
-// empty socket wakes up after recheckAfter, and reads again. TCP_INQ would report the half-close at once, but needs the slower recvmsg.
+// The second shortcut misses a half-close that arrives together with data, because the poller
+// reports both in one event. So a session that assumes an empty socket wakes up after recheckAfter,
+// and reads again. TCP_INQ would report the half-close at once, but needs the slower recvmsg.
 func (s *session) run() {
 	c, ok := s.conn.(syscall.Conn)
 	if !ok {
@@ -41,7 +45,8 @@ const (
 	carefulReads = 8                       // initial reads that do not assume an empty socket, so that a client like nc -N ends promptly
 )
 
-// readable is the callback for RawConn.Read. It serves all requests that have arrived, and returns false to wait for more.
+// readable is the callback for RawConn.Read. It serves all requests that have arrived, and returns
+// false to wait for more.
 func (s *session) readable(fd uintptr) (done bool) {
 	s.socket.direct = true
 	s.socket.fd = fd
@@ -63,8 +68,9 @@ func (s *session) readable(fd uintptr) (done bool) {
 	return s.deadline.early && (s.conn.SetReadDeadline(recheck) != nil || s.isEnding())
 }
 
-// socket is a connection that uses its file descriptor directly while run is active. Read then returns EAGAIN instead of blocking. crypto/tls treats
-// EAGAIN as a timeout, and later resumes with the partial record that it has buffered.
+// socket is a connection that uses its file descriptor directly while run is active. Read then
+// returns EAGAIN instead of blocking. crypto/tls treats EAGAIN as a timeout, and later resumes with
+// the partial record that it has buffered.
 //
 // It calls recvfrom and sendto because, unlike read and write, they bypass the kernel's file layer.
 type socket struct {

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// busyConn returns a connection that has made more than carefulReads requests, so that the server uses its read shortcut.
+// busyConn returns a connection that has made more than carefulReads requests, so that the server
+// uses its read shortcut.
 func busyConn(t *testing.T) (*net.TCPConn, *bufio.Reader) {
 	address, _, _ := served(t, true, time.Minute)
 	c, err := net.Dial("tcp", address)

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// readTarget parses a request line such as "GET /path HTTP/1.1", and reports whether the fast path serves it. It allocates one string, which holds
-// both the line and the decoded path.
+// readTarget parses a request line such as "GET /path HTTP/1.1", and reports whether the fast path
+// serves it. It allocates one string, which holds both the line and the decoded path.
 func (r *request) readTarget(text []byte, paths []string) bool {
 	text, ok := bytes.CutSuffix(text, []byte(" HTTP/1.1"))
 	if !ok {
@@ -82,7 +82,8 @@ func classesOf(text []byte) (all uint8) {
 	return all
 }
 
-// appendDecoded appends a path without its percent-encoding. needed reports whether net/url would write each of the escapes the same way.
+// appendDecoded appends a path without its percent-encoding. needed reports whether net/url would
+// write each of the escapes the same way.
 func appendDecoded(b, path []byte) (_ []byte, needed, ok bool) {
 	for needed = true; ; {
 		i := bytes.IndexByte(path, '%')

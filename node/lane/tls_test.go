@@ -117,7 +117,8 @@ func TestTLSRequestsStayInTheLane(t *testing.T) {
 	for _, pieces := range []int{0, 3} {
 		c := s.dial(t, pieces)
 		responses := bufio.NewReader(c)
-		// The pipelined requests exceed the lane's buffer, so TLS holds some of them when the socket is already empty.
+		// The pipelined requests exceed the lane's buffer, so TLS holds some of them when the
+		// socket is already empty.
 		for _, requests := range []int{1, 1, 60 / (1 + 9*pieces), 1} {
 			io.WriteString(c, strings.Repeat(take, requests))
 			for range requests {

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// InForce is the set of active limits. It is immutable, and a reload or a new quota window replaces it as a whole. The zero value has no limits.
+// InForce is the set of active limits. It is immutable, and a reload or a new quota window replaces
+// it as a whole. The zero value has no limits.
 type InForce struct {
 	Set       *crdt.Set
 	All       []*Limit      // sorted by ID
@@ -23,8 +24,9 @@ type InForce struct {
 	steps  []*stepClock        // includes those of removed short windows, whose anchors a restart needs if it reverts the edit
 }
 
-// newInForce indexes the limits of a set, which must be sorted by name. Limits that only old has stay available through At, marked as Removed. names
-// is the number of limit names that the Registry has indexed.
+// newInForce indexes the limits of a set, which must be sorted by name. Limits that only old has
+// stay available through At, marked as Removed. names is the number of limit names that the
+// Registry has indexed.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set), steps: slices.Clone(old.steps),
@@ -65,8 +67,8 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForc
 	return f
 }
 
-// Find returns the active limit with the given name, or nil. Most clusters have so few limits that a linear search takes half the time of a map
-// lookup.
+// Find returns the active limit with the given name, or nil. Most clusters have so few limits that
+// a linear search takes half the time of a map lookup.
 func (f *InForce) Find(name string) *Limit {
 	if len(f.All) > 4 {
 		return f.byName[name]
@@ -79,11 +81,12 @@ func (f *InForce) Find(name string) *Limit {
 	return nil
 }
 
-// Named returns the limits of the group with the given name, or the single limit with that name. It returns nil if the name is unknown.
+// Named returns the limits of the group with the given name, or the single limit with that name. It
+// returns nil if the name is unknown.
 func (f *InForce) Named(name string) []*Limit { return f.named[name] }
 
-// Of returns the active limit, or hidden lockout limit, that has the given name and partition policy, or nil. A quota matches any policy, because its
-// buckets do not depend on a refill clock.
+// Of returns the active limit, or hidden lockout limit, that has the given name and partition
+// policy, or nil. A quota matches any policy, because its buckets do not depend on a refill clock.
 func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	if l := f.byName[name]; l != nil && (l.Policy == p || l.Window != crdt.NoWindow) {
 		return l
@@ -94,7 +97,8 @@ func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	return nil
 }
 
-// At returns the active or removed limit with the given ID, or nil if this process has never had such a limit.
+// At returns the active or removed limit with the given ID, or nil if this process has never had
+// such a limit.
 func (f *InForce) At(id uint16) *Limit {
 	if int(id) < len(f.byID) {
 		return f.byID[id]
@@ -102,18 +106,21 @@ func (f *InForce) At(id uint16) *Limit {
 	return nil
 }
 
-// Names returns the number of distinct limit names that this process has used. Every Limit.Index is less than this number.
+// Names returns the number of distinct limit names that this process has used. Every Limit.Index is
+// less than this number.
 func (f *InForce) Names() int { return len(f.byID) / idsPerName }
 
-// The refill clock ticks only as often as the limits require, because each tick wakes an otherwise idle node.
+// The refill clock ticks only as often as the limits require, because each tick wakes an otherwise
+// idle node.
 const (
 	finestTick   = 5 * time.Millisecond
 	coarsestTick = 20 * time.Millisecond
 	ticksToFill  = 8 // minimum ticks to fill an empty bucket; refill beyond the capacity within one tick is lost
 )
 
-// ticksAhead is the number of ticks of refill that a take may spend in advance. The clock stands still between ticks, so without this, a caller that
-// has waited exactly as long as Retry-After says could be denied again.
+// ticksAhead is the number of ticks of refill that a take may spend in advance. The clock stands
+// still between ticks, so without this, a caller that has waited exactly as long as Retry-After
+// says could be denied again.
 const ticksAhead = 2
 
 // TwoTicks is a duration within which a node's refill clock is certain to tick.
@@ -134,8 +141,9 @@ func tickOf(set *crdt.Set) time.Duration {
 	return max(tick, finestTick)
 }
 
-// early returns the value for the limit's Early field, the refill that a take may spend in advance. It is 0 for a short window, which starts on time,
-// and for sliding windows and strict limits, which must never be exceeded.
+// early returns the value for the limit's Early field, the refill that a take may spend in advance.
+// It is 0 for a short window, which starts on time, and for sliding windows and strict limits,
+// which must never be exceeded.
 func (l *Limit) early(tick time.Duration) crdt.Milli {
 	if l.refillsPer() > 0 || l.Strict {
 		return 0
@@ -143,7 +151,8 @@ func (l *Limit) early(tick time.Duration) crdt.Milli {
 	return early(l.Rate, tick)
 }
 
-// early returns the refill that a take may spend in advance at rate r. It is that of ticksAhead ticks, but always less than one token.
+// early returns the refill that a take may spend in advance at rate r. It is that of ticksAhead
+// ticks, but always less than one token.
 func early(r crdt.Rate, tick time.Duration) crdt.Milli {
 	return min(r.Fill(0, crdt.Instant(ticksAhead*tick)), crdt.Token-1)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// AppendChain appends l and the quotas that follow it in its spending chain. The following quotas are the default variants, without any customer's
-// plan or override.
+// AppendChain appends l and the quotas that follow it in its spending chain. The following quotas
+// are the default variants, without any customer's plan or override.
 func (f *InForce) AppendChain(chain []*Limit, l *Limit) []*Limit {
 	for range crdt.MaxChain {
 		chain = append(chain, l)
@@ -23,7 +23,8 @@ func (f *InForce) AppendChain(chain []*Limit, l *Limit) []*Limit {
 	return chain
 }
 
-// Preceding returns the names of the quotas whose setting `then` names l. It is for use within this module.
+// Preceding returns the names of the quotas whose setting `then` names l. It is for use within this
+// module.
 func Preceding(l *Limit) []string { return l.preceding }
 
 func precedingByName(set *crdt.Set) map[string][]string {
@@ -36,8 +37,8 @@ func precedingByName(set *crdt.Set) map[string][]string {
 	return preceding
 }
 
-// linkChains tells each quota which others come before or after it in a spending chain. It also updates the quotas that f has reused, because the
-// others may have started a new window.
+// linkChains tells each quota which others come before or after it in a spending chain. It also
+// updates the quotas that f has reused, because the others may have started a new window.
 func (f *InForce) linkChains() {
 	linked := map[*Limit][]*Limit{}
 	for _, l := range f.All {
@@ -71,11 +72,12 @@ func withPrevious(quotas []*Limit) []*Limit {
 	return all
 }
 
-// hasLinkedGrant says that a key has a top-up in another quota of a spending chain. Package plan assigns its flags from the lowest bit.
+// hasLinkedGrant says that a key has a top-up in another quota of a spending chain. Package plan
+// assigns its flags from the lowest bit.
 const hasLinkedGrant plan.Flags = 1 << 7
 
-// standingInChain is standing with the flag hasLinkedGrant. Plans and overrides need no such flag, because they belong to the customer and not to
-// one quota.
+// standingInChain is standing with the flag hasLinkedGrant. Plans and overrides need no such flag,
+// because they belong to the customer and not to one quota.
 func (l *Limit) standingInChain(key string) plan.Standing {
 	s := l.standing(key)
 	if l.PlanChanges() == 0 {

@@ -9,13 +9,14 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// MustGiveBack returns the error for a take from a concurrency limit. Such a limit needs a reservation, because a take never reports when the call
-// ends.
+// MustGiveBack returns the error for a take from a concurrency limit. Such a limit needs a
+// reservation, because a take never reports when the call ends.
 func (l *Limit) MustGiveBack() error {
 	return api.Refuse("%s is a concurrency limit; acquire it with /v1/reserve and release it with /v1/settle", l.Name)
 }
 
-// Unsupported returns an error with status 501 if the limit has settings that this version cannot enforce, and otherwise nil.
+// Unsupported returns an error with status 501 if the limit has settings that this version cannot
+// enforce, and otherwise nil.
 func (l *Limit) Unsupported() error {
 	unknown := l.Unknown()
 	if unknown == "" {
@@ -38,7 +39,8 @@ func (l *Limit) Exempts(bucket string) bool {
 	return len(l.Exempt) > 0 && l.ExemptsCustomer(l.appendParts(room[:0], bucket))
 }
 
-// ExemptsCustomer reports whether the client address in the parts of a normalized key is exempt from the limit.
+// ExemptsCustomer reports whether the client address in the parts of a normalized key is exempt
+// from the limit.
 func (l *Limit) ExemptsCustomer(parts []string) bool {
 	return len(l.Exempt) > 0 && l.ExemptsNetwork(key.NetworkIn(l.spec(), parts))
 }

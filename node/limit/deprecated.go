@@ -47,7 +47,8 @@ func (l *Limit) InPath(text string) string {
 	return api.InPath(l.Places, text)
 }
 
-// HidesAddress reports whether a blocked network could be missed, because the parts of a long composite key were replaced by their hashes.
+// HidesAddress reports whether a blocked network could be missed, because the parts of a long
+// composite key were replaced by their hashes.
 //
 // Deprecated: The calls of node.Node check blocks before they hash a key.
 func (l *Limit) HidesAddress(bucket string) bool {
@@ -57,7 +58,8 @@ func (l *Limit) HidesAddress(bucket string) bool {
 	return !strings.ContainsAny(bucket, ".:") && l.ByAddress()
 }
 
-// PartsInPath returns the normalized parts of a composite key in a URL path. Unlike InPath, it does not hash the parts of a long key.
+// PartsInPath returns the normalized parts of a composite key in a URL path. Unlike InPath, it does
+// not hash the parts of a long key.
 //
 // Deprecated: The calls of node.Node check blocks before they hash a key.
 func (l *Limit) PartsInPath(text string) []string {
@@ -80,16 +82,17 @@ func (f *InForce) HeldOfRemoved() (n int64) {
 	return n
 }
 
-// AddRemoved returns a copy of f with an inactive limit added, for stored buckets that d describes. If f already has that limit, it returns f and the
-// existing limit. It returns a nil limit if the process has used too many limit names.
+// AddRemoved returns a copy of f with an inactive limit added, for stored buckets that d describes.
+// If f already has that limit, it returns f and the existing limit. It returns a nil limit if the
+// process has used too many limit names.
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
 	return g.AddRemovedWindow(f, d, int(d.Policy))
 }
 
-// AddRemovedWindow is like AddRemoved, for the buckets of one window of a quota. i selects one of the three IDs that a limit name has for its windows.
-// It returns no limit if i is 3 or more.
+// AddRemovedWindow is like AddRemoved, for the buckets of one window of a quota. i selects one of
+// the three IDs that a limit name has for its windows. It returns no limit if i is 3 or more.
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
@@ -117,5 +120,6 @@ func (f *InForce) CountsOf(l *Limit) []*Counts { return []*Counts{l.Counts} }
 
 // TakeForgiven returns the empty set of segments.
 //
-// Deprecated: limiter.Buckets.Changed includes the segments in which an expired override has forgiven usage.
+// Deprecated: limiter.Buckets.Changed includes the segments in which an expired override has
+// forgiven usage.
 func TakeForgiven(*InForce) (segments uint64) { return 0 }

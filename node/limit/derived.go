@@ -2,14 +2,15 @@ package limit
 
 import "sync/atomic"
 
-// Derived caches a value that is computed from a Limit, such as response headers that never change. The value is stored in the Limit, so it is
-// discarded with it.
+// Derived caches a value that is computed from a Limit, such as response headers that never change.
+// The value is stored in the Limit, so it is discarded with it.
 type Derived[T any] struct{ derive func(*Limit) T }
 
 // NewDerived returns a Derived that calls derive the first time a limit's value is needed.
 func NewDerived[T any](derive func(*Limit) T) *Derived[T] { return &Derived[T]{derive} }
 
-// derivedValues is a lock-free linked list that only grows. A limit has one value for each front end, so a linear search is faster than a map.
+// derivedValues is a lock-free linked list that only grows. A limit has one value for each front
+// end, so a linear search is faster than a map.
 type derivedValues struct{ first atomic.Pointer[derivedValue] }
 
 type derivedValue struct {
@@ -17,7 +18,8 @@ type derivedValue struct {
 	next      *derivedValue
 }
 
-// Of returns the value for l, and computes it on first use. For a limit in a caller-supplied size, it computes the value on every call.
+// Of returns the value for l, and computes it on first use. For a limit in a caller-supplied size,
+// it computes the value on every call.
 func (d *Derived[T]) Of(l *Limit) *T {
 	if l.derived == nil {
 		return new(d.derive(l))

@@ -8,9 +8,11 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// When a customer is downgraded, the node that handles the change adjusts the customer's token buckets. An override expires without any write, so there
-// is no such node. Instead, every node adjusts each copy of a bucket that has not been refilled since the expiry. The adjustment raises Bucket.Filled,
-// the bucket's total refill. Merging keeps the larger value of that field, so the adjustment counts only once.
+// When a customer is downgraded, the node that handles the change adjusts the customer's token
+// buckets. An override expires without any write, so there is no such node. Instead, every node
+// adjusts each copy of a bucket that has not been refilled since the expiry. The adjustment raises
+// Bucket.Filled, the bucket's total refill. Merging keeps the larger value of that field, so the
+// adjustment counts only once.
 
 const (
 	// expiryMargin is how long after an expiry some node may still have used the override.
@@ -20,15 +22,18 @@ const (
 	sweptWithin = 20 * time.Second
 )
 
-// EndOverrides adjusts a token bucket for the overrides of its key that have expired since the bucket was last refilled. It refills the bucket at the
-// override's rate up to the expiry, and then forgives usage so that the change of capacity does not increase the debt. now is the current reading of the
-// bucket's refill clock. EndOverrides reports whether it forgave any usage. It is for use within this module.
+// EndOverrides adjusts a token bucket for the overrides of its key that have expired since the
+// bucket was last refilled. It refills the bucket at the override's rate up to the expiry, and then
+// forgives usage so that the change of capacity does not increase the debt. now is the current
+// reading of the bucket's refill clock. EndOverrides reports whether it forgave any usage. It is
+// for use within this module.
 func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
 	return l.endOverrides(key, b, now, false)
 }
 
-// EndNewOverrides is like EndOverrides, for a bucket that has already been adjusted for all overrides under which it was used. It skips those,
-// because a second adjustment would cancel the debt that the first one kept. It is for use within this module.
+// EndNewOverrides is like EndOverrides, for a bucket that has already been adjusted for all
+// overrides under which it was used. It skips those, because a second adjustment would cancel the
+// debt that the first one kept. It is for use within this module.
 func EndNewOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
 	return l.endOverrides(key, b, l.Reading(), true)
 }
@@ -58,7 +63,8 @@ func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapt
 	return forgave
 }
 
-// nextEnded returns the earliest expiry later than after among the expired overrides of a key's parts, or 0 if there is none.
+// nextEnded returns the earliest expiry later than after among the expired overrides of a key's
+// parts, or 0 if there is none.
 func (l *Limit) nextEnded(parts []string, after crdt.Stamp) (first crdt.Stamp) {
 	for i, value := range parts {
 		o, now := l.plans.customers.Override(l.Keys[i], value, l.Name)
@@ -69,8 +75,9 @@ func (l *Limit) nextEnded(parts []string, after crdt.Stamp) (first crdt.Stamp) {
 	return first
 }
 
-// readingAt estimates the reading of the refill clock at a past wall-clock time. The true reading may be up to margin higher. If the clock has paused
-// since then, the estimate is too low, which errs on the safe side: a bucket keeps a debt instead of losing later usage.
+// readingAt estimates the reading of the refill clock at a past wall-clock time. The true reading
+// may be up to margin higher. If the clock has paused since then, the estimate is too low, which
+// errs on the safe side: a bucket keeps a debt instead of losing later usage.
 func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.Instant) {
 	elapsed := max(0, l.plans.customers.Now().Sub(past.Time()))
 	slack := expiryMargin
@@ -85,11 +92,13 @@ func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.In
 	return now - crdt.Instant(max(0, elapsed)), crdt.Instant(slack)
 }
 
-// Expires reports whether the limit's capacity and rate come from an override that has an expiry. It is for use within this module.
+// Expires reports whether the limit's capacity and rate come from an override that has an expiry.
+// It is for use within this module.
 func (l *Limit) Expires() bool { return l.expires }
 
-// AfterOverride returns when the override that applies to a key expires, and the variant of the limit that applies from then on. next is nil if the
-// key has no expiring override. It is for use within this module.
+// AfterOverride returns when the override that applies to a key expires, and the variant of the
+// limit that applies from then on. next is nil if the key has no expiring override. It is for use
+// within this module.
 func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 	if !l.expires {
 		return end, nil

@@ -11,8 +11,9 @@ import (
 // lagEvery is the resolution of a lagHistory.
 const lagEvery = 100 * time.Millisecond
 
-// lagHistory records how far a refill clock was behind this process's clock during the last sweptWithin. It begins when the clock first runs at full
-// speed, because a starting node adopts the reading of its peers, whose clocks kept running.
+// lagHistory records how far a refill clock was behind this process's clock during the last
+// sweptWithin. It begins when the clock first runs at full speed, because a starting node adopts
+// the reading of its peers, whose clocks kept running.
 type lagHistory struct {
 	mu      sync.Mutex
 	samples []lagSample // oldest first
@@ -45,7 +46,8 @@ func (h *lagHistory) add(now lagSample, speed float64) {
 	h.samples = append(h.samples, now)
 }
 
-// withheldFrom returns how far the refill clock of policy p has fallen behind real time during the last d.
+// withheldFrom returns how far the refill clock of policy p has fallen behind real time during the
+// last d.
 func (g *Registry) withheldFrom(p crdt.Policy, d time.Duration) time.Duration {
 	h, now := &g.lags[p], g.lagNow(p)
 	h.mu.Lock()

@@ -1,5 +1,6 @@
-// Package limit turns the definitions in the config into active limits. It determines the keys of a limit's buckets, and the capacity, rate and
-// window that apply to a given customer at a given time. It holds no buckets and decides no requests: see package limiter for that.
+// Package limit turns the definitions in the config into active limits. It determines the keys of a
+// limit's buckets, and the capacity, rate and window that apply to a given customer at a given
+// time. It holds no buckets and decides no requests: see package limiter for that.
 //
 //	limit.go                 Limit, and the keys of its buckets
 //	active.go                InForce, the set of active limits
@@ -31,11 +32,13 @@ import (
 	"github.com/openclaw/edge/node/internal/request/match"
 )
 
-// Limit is an active limit: a definition plus the state derived from it. It is immutable, and a reload replaces it with a new Limit. A take may
-// safely finish with the old one, because buckets do not refer to a Limit.
+// Limit is an active limit: a definition plus the state derived from it. It is immutable, and a
+// reload replaces it with a new Limit. A take may safely finish with the old one, because buckets
+// do not refer to a Limit.
 //
-// One configured limit can have several Limit values that share its buckets but differ in capacity and rate: one for each plan, override or
-// caller-supplied size. Of and For select the one that applies to a key.
+// One configured limit can have several Limit values that share its buckets but differ in capacity
+// and rate: one for each plan, override or caller-supplied size. Of and For select the one that
+// applies to a key.
 type Limit struct {
 	Rule       *match.Rule   // the compiled When and Unless conditions; nil if there are none
 	shown      *atomic.Int64 // the current reading of the refill clock that the limit's buckets use
@@ -70,24 +73,27 @@ type Limit struct {
 	derived   *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands
 }
 
-// Counts holds the counters of one bucket series that are updated atomically instead of under a shard's lock. It is padded to fill a cache line.
+// Counts holds the counters of one bucket series that are updated atomically instead of under a
+// shard's lock. It is padded to fill a cache line.
 type Counts struct {
 	Held     atomic.Int64  // the number of buckets on this node
 	Repeated atomic.Uint64 // denials answered without a bucket, mostly repeats of the last one (see node/refusal)
 	_        [48]byte
 }
 
-// Reading returns the current reading of the limit's refill clock. An operation should call it once and reuse the result, so that all its steps see
-// the same time.
+// Reading returns the current reading of the limit's refill clock. An operation should call it once
+// and reuse the result, so that all its steps see the same time.
 func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
-// Plain reports whether a take of this cost can use the fast path, because it depends only on its bucket and the customer's account. That requires a
-// cost from 1 up to the capacity, and a limit without any setting for which NeedsFullDecision is true, such as exemptions, a lockout or
+// Plain reports whether a take of this cost can use the fast path, because it depends only on its
+// bucket and the customer's account. That requires a cost from 1 up to the capacity, and a limit
+// without any setting for which NeedsFullDecision is true, such as exemptions, a lockout or
 // caller-supplied sizes. The limit must not follow another in a spending chain either.
 func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
 
-// setCapacity sets the capacity, which may be crdt.Unlimited. It also sets the fields that depend on the capacity: Unlimited, the rate of a sliding
-// or short window, and the default TTL of an unlimited limit.
+// setCapacity sets the capacity, which may be crdt.Unlimited. It also sets the fields that depend
+// on the capacity: Unlimited, the rate of a sliding or short window, and the default TTL of an
+// unlimited limit.
 func (l *Limit) setCapacity(capacity crdt.Milli) {
 	l.Capacity = min(capacity, crdt.MaxCapacity)
 	l.Unlimited = capacity == crdt.Unlimited
@@ -99,8 +105,9 @@ func (l *Limit) setCapacity(capacity crdt.Milli) {
 	}
 }
 
-// refillsPer returns the length of the limit's window if the window is sliding or shorter than a minute, and otherwise 0. Those two kinds of window are
-// implemented with a token bucket, whose refill rate is the limit's capacity divided by this length.
+// refillsPer returns the length of the limit's window if the window is sliding or shorter than a
+// minute, and otherwise 0. Those two kinds of window are implemented with a token bucket, whose
+// refill rate is the limit's capacity divided by this length.
 func (l *Limit) refillsPer() time.Duration {
 	if l.step != nil {
 		return l.step.window.Length()
@@ -108,12 +115,14 @@ func (l *Limit) refillsPer() time.Duration {
 	return l.Sliding
 }
 
-// LargestCapacity returns the largest capacity that a plan or an override may set. It is for use within this module.
+// LargestCapacity returns the largest capacity that a plan or an override may set. It is for use
+// within this module.
 func (l *Limit) LargestCapacity() crdt.Milli {
 	return min(l.Definition.LargestCapacity(), l.Quota().MaxCapacity())
 }
 
-// configured returns the capacity without top-ups, or crdt.Unlimited. That is the form that setCapacity accepts.
+// configured returns the capacity without top-ups, or crdt.Unlimited. That is the form that
+// setCapacity accepts.
 func (l *Limit) configured() crdt.Milli {
 	if l.Unlimited {
 		return crdt.Unlimited
@@ -121,8 +130,8 @@ func (l *Limit) configured() crdt.Milli {
 	return l.Base()
 }
 
-// WarnsAt returns the highest warn_at threshold, in percent of the capacity, that the usage exceeds when a bucket is at level. It returns 0 if the
-// usage exceeds none.
+// WarnsAt returns the highest warn_at threshold, in percent of the capacity, that the usage exceeds
+// when a bucket is at level. It returns 0 if the usage exceeds none.
 func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
 	capacity := l.Effective()
 	used := (capacity - l.Withheld - level) * 100
@@ -137,7 +146,8 @@ func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
 	return share
 }
 
-// Persistent stores divide buckets into 64 segments. The hash that selects the segment is the same on every node, and must never change.
+// Persistent stores divide buckets into 64 segments. The hash that selects the segment is the same
+// on every node, and must never change.
 const (
 	segmentBits = 6
 	Segments    = 1 << segmentBits
@@ -151,7 +161,8 @@ func (l *Limit) Segment(key string) int {
 // GlobalKey is the key of the single bucket of a limit with `key: global`, which all requests share.
 const GlobalKey = key.Everyone
 
-// spec returns KeySpec. If an external program has built the Limit without setting KeySpec, spec parses Places instead.
+// spec returns KeySpec. If an external program has built the Limit without setting KeySpec, spec
+// parses Places instead.
 func (l *Limit) spec() key.Spec {
 	if len(key.Parts(l.KeySpec)) < len(l.Places) {
 		return key.Parse(l.Places)
@@ -159,8 +170,8 @@ func (l *Limit) spec() key.Spec {
 	return l.KeySpec
 }
 
-// Stored converts the key of a stored bucket or reservation to the key under which the limit counts it now. The two differ if the key was stored
-// without the current normalization, such as hashing.
+// Stored converts the key of a stored bucket or reservation to the key under which the limit counts
+// it now. The two differ if the key was stored without the current normalization, such as hashing.
 func (l *Limit) Stored(bucket string) string {
 	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(bucket) {
 		return bucket
@@ -169,8 +180,8 @@ func (l *Limit) Stored(bucket string) string {
 	return key.FromStored(l.spec(), shown) + bucket[len(shown):]
 }
 
-// OverflowBuckets is the number of overflow buckets of a limit. Keys for which there is no room share these buckets. They do not count against
-// max_buckets, and are removed when they are full again.
+// OverflowBuckets is the number of overflow buckets of a limit. Keys for which there is no room
+// share these buckets. They do not count against max_buckets, and are removed when they are full again.
 const OverflowBuckets = 4096
 
 var overflowKeys = func() string { // all keys in one string, so that OverflowKey can slice it without allocating
@@ -181,8 +192,8 @@ var overflowKeys = func() string { // all keys in one string, so that OverflowKe
 	return string(b)
 }()
 
-// OverflowKey returns the key of the overflow bucket that serves a key. The result is the same on every node. It is not valid UTF-8, so it cannot
-// collide with the key of a request.
+// OverflowKey returns the key of the overflow bucket that serves a key. The result is the same on
+// every node. It is not valid UTF-8, so it cannot collide with the key of a request.
 func OverflowKey(bucket string) string {
 	i := xxhash.Sum64String(bucket) % OverflowBuckets * key.OverflowBytes
 	return overflowKeys[i : i+key.OverflowBytes]

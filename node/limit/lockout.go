@@ -10,18 +10,20 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// A limit with a lockout has a hidden second limit, Limit.Locks, with one bucket for each key that is locked out (see crdt.Bucket.Lock). Requests
-// cannot refer to the hidden limit.
+// A limit with a lockout has a hidden second limit, Limit.Locks, with one bucket for each key that
+// is locked out (see crdt.Bucket.Lock). Requests cannot refer to the hidden limit.
 
 // IsLocksName reports whether name is the name of a hidden lockout limit.
 func IsLocksName(name string) bool { return strings.Contains(name, counter.LocksMark) }
 
-// HasTooManySteps reports whether a hidden lockout limit must evict keys whose lockout has ended. Such keys are kept to remember their lockout count,
-// but may fill only half of the limit's buckets, so that there is always room for max_buckets running lockouts.
+// HasTooManySteps reports whether a hidden lockout limit must evict keys whose lockout has ended.
+// Such keys are kept to remember their lockout count, but may fill only half of the limit's
+// buckets, so that there is always room for max_buckets running lockouts.
 func (l *Limit) HasTooManySteps() bool { return l.keepsSteps && l.Held.Load() > int64(l.MaxBuckets)/2 }
 
-// AsOf is like l.For, but ignores the plans, overrides and top-ups that were written at or after a time. It cannot see the values that those have
-// replaced. l must not be caller-sized. It is for use within this module.
+// AsOf is like l.For, but ignores the plans, overrides and top-ups that were written at or after a
+// time. It cannot see the values that those have replaced. l must not be caller-sized. It is for
+// use within this module.
 func AsOf(l *Limit, key string, at crdt.Stamp) *Limit {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return l.Default()

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
-// A customer with an override or a top-up gets a custom variant of the Limit. Customers with the same capacity, rate and top-ups share one variant.
+// A customer with an override or a top-up gets a custom variant of the Limit. Customers with the
+// same capacity, rate and top-ups share one variant.
 
 // topUps holds the top-ups of a customer in the current window, by where they are stored.
 type topUps struct {
@@ -16,7 +17,8 @@ type topUps struct {
 	slots   crdt.Milli // stored in the bucket's slots, as older nodes do; the bucket includes them in its level
 }
 
-// Effective returns the capacity including all top-ups. It is the highest cost that a take may have, and the basis of response headers and warnings.
+// Effective returns the capacity including all top-ups. It is the highest cost that a take may
+// have, and the basis of response headers and warnings.
 func (l *Limit) Effective() crdt.Milli { return l.Capacity + l.topUps.slots }
 
 // Base returns the capacity of the override, the plan or the limit, without top-ups.
@@ -39,10 +41,12 @@ type customs struct {
 	by map[numbers]*Limit
 }
 
-// maxCustoms is the maximum number of cached custom variants of one limit, at about 700 bytes each. When the cache is full, it is cleared.
+// maxCustoms is the maximum number of cached custom variants of one limit, at about 700 bytes each.
+// When the cache is full, it is cleared.
 const maxCustoms = 50_000
 
-// with returns the variant of l, a plan's limit, that has an override and top-ups applied. It returns l if they change nothing.
+// with returns the variant of l, a plan's limit, that has an override and top-ups applied. It
+// returns l if they change nothing.
 func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	n := numbers{l, Size{l.configured(), l.Rate}, bought, o.Until != 0}
 	switch {
@@ -83,7 +87,8 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	return &custom
 }
 
-// Erasure returns the merged tombstones of the customers in a bucket key. Its At is 0 if none of them was erased.
+// Erasure returns the merged tombstones of the customers in a bucket key. Its At is 0 if none of
+// them was erased.
 func (l *Limit) Erasure(key string) (all ledger.Erasure) {
 	if l.plans == nil || !l.plans.customers.HasErased() || IsOverflow(key) {
 		return all

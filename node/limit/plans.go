@@ -14,8 +14,9 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Each plan that configures a limit gets its own Limit, a variant that uses the same buckets with a different capacity and rate. Buckets store usage
-// and not a capacity, so they need no conversion when a customer changes plans.
+// Each plan that configures a limit gets its own Limit, a variant that uses the same buckets with a
+// different capacity and rate. Buckets store usage and not a capacity, so they need no conversion
+// when a customer changes plans.
 
 // byPlan holds the variants of one limit for all plans. All variants point to the same byPlan.
 type byPlan struct {
@@ -47,8 +48,8 @@ func (p *byPlan) add(id uint16, l *Limit) {
 	l.plans = p
 }
 
-// Customer caches the account status of a bucket's customer in the bucket, so that a take needs no account lookup. The cache is valid until any
-// account changes.
+// Customer caches the account status of a bucket's customer in the bucket, so that a take needs no
+// account lookup. The cache is valid until any account changes.
 type Customer struct {
 	plan.Standing
 	Asked uint32 // the value of PlanChanges at the time of the lookup
@@ -56,10 +57,12 @@ type Customer struct {
 
 // Varies reports whether the limit's capacity and rate can depend on the key.
 //
-// Deprecated: Call [Limit.Of] or [Limit.For] unconditionally. They handle limits that do not vary, and on a node, Varies is true for every limit.
+// Deprecated: Call [Limit.Of] or [Limit.For] unconditionally. They handle limits that do not vary,
+// and on a node, Varies is true for every limit.
 func (l *Limit) Varies() bool { return l.plans != nil || l.sizes != nil }
 
-// PlanChanges returns a counter that changes whenever cached account lookups become invalid. It returns 0 as long as no customer has an account.
+// PlanChanges returns a counter that changes whenever cached account lookups become invalid. It
+// returns 0 as long as no customer has an account.
 func (l *Limit) PlanChanges() uint32 {
 	if l.plans == nil {
 		return 0
@@ -67,8 +70,9 @@ func (l *Limit) PlanChanges() uint32 {
 	return l.plans.customers.Changes()
 }
 
-// Of returns the variant of the limit that applies to bucket b, with the customer's plan, override and top-ups, and reports whether the customer is
-// blocked. It refreshes the cache c if that is out of date, and does not change b.
+// Of returns the variant of the limit that applies to bucket b, with the customer's plan, override
+// and top-ups, and reports whether the customer is blocked. It refreshes the cache c if that is out
+// of date, and does not change b.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
 		*c = Customer{l.standingInChain(key), now}
@@ -91,7 +95,8 @@ func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked b
 
 const isCustom = plan.HasOverride | plan.HasGrant
 
-// custom returns the variant of the limit for a customer's plan, override and top-ups. slots is the sum of the top-ups stored in the bucket's slots.
+// custom returns the variant of the limit for a customer's plan, override and top-ups. slots is the
+// sum of the top-ups stored in the bucket's slots.
 func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.Milli) *Limit {
 	var override ledger.Override
 	if s.Flags&plan.HasOverride != 0 {
@@ -107,8 +112,8 @@ func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.M
 // overrideOf returns the override that applies to a key.
 func (l *Limit) overrideOf(parts []string) ledger.Override { return l.overrideAt(parts, 0) }
 
-// overrideAt returns the override that applies to a key at a given time, or now if at is 0. As in standingOf, the last part of the key whose override
-// or plan configures this limit takes precedence.
+// overrideAt returns the override that applies to a key at a given time, or now if at is 0. As in
+// standingOf, the last part of the key whose override or plan configures this limit takes precedence.
 func (l *Limit) overrideAt(parts []string, at crdt.Stamp) (o ledger.Override) {
 	for i, value := range slices.Backward(parts) {
 		stored, now := l.plans.customers.Override(l.Keys[i], value, l.Name)
@@ -120,8 +125,8 @@ func (l *Limit) overrideAt(parts []string, at crdt.Stamp) (o ledger.Override) {
 	return o
 }
 
-// For returns the variant of the limit that applies to a bucket key. Unlike Of, it does not read the bucket, so it omits top-ups that are stored in
-// the bucket's slots.
+// For returns the variant of the limit that applies to a bucket key. Unlike Of, it does not read
+// the bucket, so it omits top-ups that are stored in the bucket's slots.
 func (l *Limit) For(key string) *Limit {
 	if l.sizes != nil {
 		return l.sizedBy(key)
@@ -134,8 +139,9 @@ func (l *Limit) For(key string) *Limit {
 	return l
 }
 
-// ForCustomer is like For, and also reports whether the customer is blocked. It identifies the customer by parts, the parts of the normalized key in
-// the order of Keys. It returns a caller-sized limit unchanged.
+// ForCustomer is like For, and also reports whether the customer is blocked. It identifies the
+// customer by parts, the parts of the normalized key in the order of Keys. It returns a
+// caller-sized limit unchanged.
 func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool) {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return l.Default(), false
@@ -147,8 +153,9 @@ func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool)
 	return l.custom(s, key, parts, 0), s.Blocked
 }
 
-// HasAccount reports whether a key's customer has a plan, an override or a grant. The grant may be for any quota of the limit's spending chains. Such a
-// key always gets its own bucket, never an overflow bucket.
+// HasAccount reports whether a key's customer has a plan, an override or a grant. The grant may be
+// for any quota of the limit's spending chains. Such a key always gets its own bucket, never an
+// overflow bucket.
 func (l *Limit) HasAccount(key string) bool {
 	return Customer{Standing: l.standingInChain(key)}.HasAccount()
 }
@@ -156,8 +163,8 @@ func (l *Limit) HasAccount(key string) bool {
 // HasAccount is like Limit.HasAccount, but uses the status that the last call of Limit.Of has cached.
 func (c Customer) HasAccount() bool { return c.Flags&(plan.HasPlan|isCustom|hasLinkedGrant) != 0 }
 
-// Slowest returns the plan variant with the lowest refill rate. Using it for a key whose plan is not known never overestimates the refill that a plan
-// gives.
+// Slowest returns the plan variant with the lowest refill rate. Using it for a key whose plan is
+// not known never overestimates the refill that a plan gives.
 func (l *Limit) Slowest(key string) *Limit {
 	if l.sizes != nil || l.plans == nil {
 		return l.For(key)
@@ -198,8 +205,8 @@ func (l *Limit) standing(key string) (all plan.Standing) {
 	return l.standingOf(key, l.appendParts(room[:0], key))
 }
 
-// standingOf combines the account status of all parts of a key. The plan is that of the last part whose plan configures this limit. The key is
-// blocked if any part is blocked.
+// standingOf combines the account status of all parts of a key. The plan is that of the last part
+// whose plan configures this limit. The key is blocked if any part is blocked.
 func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 	for i, value := range slices.Backward(parts) {
 		s := l.plans.customers.Of(l.Keys[i], value)
@@ -216,8 +223,8 @@ func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 	return all
 }
 
-// Customer returns the blocked customer among the parts of a key, or if there is none, the customer whose plan applies. It returns the zero value if
-// there is neither.
+// Customer returns the blocked customer among the parts of a key, or if there is none, the customer
+// whose plan applies. It returns the zero value if there is neither.
 func (l *Limit) Customer(key string) crdt.Customer { return l.CustomerOf(l.partsOf(key)) }
 
 // CustomerOf is like Customer, but takes the parts of a normalized key.
@@ -253,8 +260,8 @@ func (l *Limit) Blocked(key string) error {
 	return api.Blocked(c.Name, c.Blocked)
 }
 
-// Differs reports whether existing buckets must be adjusted with Adopt before l replaces was, because the default variant or that of any plan has
-// changed.
+// Differs reports whether existing buckets must be adjusted with Adopt before l replaces was,
+// because the default variant or that of any plan has changed.
 func (l *Limit) Differs(was *Limit) bool {
 	if l.plans == nil || was.plans == nil {
 		return l.differs(was)
@@ -263,7 +270,8 @@ func (l *Limit) Differs(was *Limit) bool {
 		return true // plans and overrides are looked up by key name, so any bucket's capacity and rate may change
 	}
 	for id := range uint16(max(len(l.plans.limits), len(was.plans.limits))) {
-		// If a plan starts or stops configuring the limit, a different part of a composite key may determine the plan.
+		// If a plan starts or stops configuring the limit, a different part of a composite key may
+		// determine the plan.
 		if l.plans.at(id).differs(was.plans.at(id)) || l.Rate != (crdt.Rate{}) && l.plans.has(id) != was.plans.has(id) {
 			return true
 		}
@@ -282,9 +290,10 @@ func (l *Limit) differs(was *Limit) bool {
 	return changesRate || l.Capacity < was.Capacity || changesWindow || entersShadow
 }
 
-// Adopt adjusts a bucket whose limit changes from was to l. It first refills the bucket up to now at the old rate. If the key has used more than the
-// new capacity, the bucket becomes empty, but its debt does not grow. A quota's usage is never changed, so it survives a capacity that is briefly
-// lowered by mistake.
+// Adopt adjusts a bucket whose limit changes from was to l. It first refills the bucket up to now
+// at the old rate. If the key has used more than the new capacity, the bucket becomes empty, but
+// its debt does not grow. A quota's usage is never changed, so it survives a capacity that is
+// briefly lowered by mistake.
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
 		at := l.Reading()
@@ -292,8 +301,9 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 			at = max(at, was.Reading())
 		}
 		b.Advance(&was.Definition, at)
-		// A short window refills a whole window in advance (see stepClock), and the bucket is owed that refill. Forgive the amount directly. Advancing
-		// b.Mark to the step instead would put it ahead of the refill clock, and stop the refill until that clock has caught up.
+		// A short window refills a whole window in advance (see stepClock), and the bucket is owed
+		// that refill. Forgive the amount directly. Advancing b.Mark to the step instead would put
+		// it ahead of the refill clock, and stop the refill until that clock has caught up.
 		if was.Steps() {
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
@@ -301,14 +311,17 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	}
 }
 
-// CarryDebt adjusts a token bucket whose capacity has changed from former to that of l. It forgives as much usage as is needed to keep the bucket's
-// debt from growing, and reports whether it forgave any. It is for use within this module.
+// CarryDebt adjusts a token bucket whose capacity has changed from former to that of l. It forgives
+// as much usage as is needed to keep the bucket's debt from growing, and reports whether it forgave
+// any. It is for use within this module.
 func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
 	return carryDebt(l, b, former, b.HasCells() && former != l.Capacity)
 }
 
-// carryDebt implements CarryDebt. cellsHoldTakes means that the usage is also recorded in a sliding window's log of takes. If l is a sliding window too,
-// its token bucket then keeps only the debt. Otherwise the token bucket would go on denying at the new rate after those takes have left the window.
+// carryDebt implements CarryDebt. cellsHoldTakes means that the usage is also recorded in a sliding
+// window's log of takes. If l is a sliding window too, its token bucket then keeps only the debt.
+// Otherwise the token bucket would go on denying at the new rate after those takes have left the
+// window.
 func carryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli, cellsHoldTakes bool) bool {
 	kept := max(0, b.Used()-former)
 	if l.Sliding == 0 || !cellsHoldTakes {
@@ -317,7 +330,8 @@ func carryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli, cellsHoldTakes bool)
 	return b.Forgive(min(l.MostUsed(), kept))
 }
 
-// InPlan returns the variant of the limit for the named plan, or the default variant if the plan does not configure the limit.
+// InPlan returns the variant of the limit for the named plan, or the default variant if the plan
+// does not configure the limit.
 func (l *Limit) InPlan(name string) *Limit {
 	if l.plans == nil {
 		return l

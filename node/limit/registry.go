@@ -15,22 +15,25 @@ import (
 	"github.com/openclaw/edge/node/timeofday"
 )
 
-// Registry builds active limits from definitions. It assigns each limit name an index that stays the same for the life of the process. It is not safe
-// for concurrent use.
+// Registry builds active limits from definitions. It assigns each limit name an index that stays
+// the same for the life of the process. It is not safe for concurrent use.
 type Registry struct {
 	Refill    *refill.Clock
 	Time      *timeofday.Clock
 	Customers *plan.Customers // the customers' plans; nil if there are no plans
 
-	// NewSlots makes this node use new slots in all buckets. It is called when a quota may return to a window that has already ended, for example after
-	// the clock was corrected. The node has forgotten what it took in that window, so it would write too low a value to its old slot.
+	// NewSlots makes this node use new slots in all buckets. It is called when a quota may return
+	// to a window that has already ended, for example after the clock was corrected. The node has
+	// forgotten what it took in that window, so it would write too low a value to its old slot.
 	NewSlots func()
 
-	// SeriesOf returns the Series and the Counts of a new limit l. If l is a hidden lockout limit, owner is the limit that it belongs to, and
-	// otherwise nil. SeriesOf may be nil, and is for use within this module.
+	// SeriesOf returns the Series and the Counts of a new limit l. If l is a hidden lockout limit,
+	// owner is the limit that it belongs to, and otherwise nil. SeriesOf may be nil, and is for use
+	// within this module.
 	SeriesOf func(l, owner *Limit) (uint32, *Counts)
 
-	// Shares holds the shares of the node's previous run, as ShareOf has returned them. It is for use within this module.
+	// Shares holds the shares of the node's previous run, as ShareOf has returned them. It is for
+	// use within this module.
 	Shares map[string]float64
 
 	preceding map[string][]string // see Preceding; of the set that is being built
@@ -41,14 +44,15 @@ type Registry struct {
 	lags [crdt.Policies]lagHistory
 }
 
-// idsPerName is the number of IDs reserved for each limit name: one for the limit itself, and one each for a quota's previous and next window.
+// idsPerName is the number of IDs reserved for each limit name: one for the limit itself, and one
+// each for a quota's previous and next window.
 const idsPerName = 3
 
-// maxNames is the maximum number of distinct limit names over the life of a process. Indices are never reused, and each costs 4 kB of counters, so
-// the bound caps that memory at about 30 MB.
+// maxNames is the maximum number of distinct limit names over the life of a process. Indices are
+// never reused, and each costs 4 kB of counters, so the bound caps that memory at about 30 MB.
 //
-// The exact value has no significance: it is 65536/9, the most that would fit in Limit.ID with nine IDs per name. Any value works as long as
-// maxNames*idsPerName fits in a uint16.
+// The exact value has no significance: it is 65536/9, the most that would fit in Limit.ID with nine
+// IDs per name. Any value works as long as maxNames*idsPerName fits in a uint16.
 const maxNames = 7281
 
 // errNames is returned for a set of limits that would exceed maxNames.
@@ -75,8 +79,9 @@ func (g *Registry) Apply(set *crdt.Set, old *InForce) (*InForce, error) {
 	return g.renew(set, old, func(*Limit) bool { return true })
 }
 
-// Roll returns f with the quotas rebuilt whose window or spendable share is out of date, or f itself if there are none. If all is true, Roll rebuilds
-// every quota. Callers set it after the clock was corrected, when any window may be wrong.
+// Roll returns f with the quotas rebuilt whose window or spendable share is out of date, or f
+// itself if there are none. If all is true, Roll rebuilds every quota. Callers set it after the
+// clock was corrected, when any window may be wrong.
 func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 	g.noteLags()
 	now := g.Time.Now()
@@ -119,8 +124,8 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 	return next, g.addPlans(next, old)
 }
 
-// addPlans creates a variant for each plan that sets a capacity and rate for a limit of next. It skips limits that were reused from old, which
-// already have their variants.
+// addPlans creates a variant for each plan that sets a capacity and rate for a limit of next. It
+// skips limits that were reused from old, which already have their variants.
 func (g *Registry) addPlans(next, old *InForce) error {
 	for _, d := range next.Set.Limits {
 		name, planName, ofPlan := d.OfPlan()

@@ -11,13 +11,15 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A window shorter than a minute lasts only a few gossip rounds. If its buckets were reset at each boundary like those of other quotas, the nodes
-// together would overshoot in every window, and the excess would never be repaid. So such a limit is implemented as a token bucket that refills one
-// capacity per window, on a clock that moves only at the start of each window. Each step of that clock clears usage up to the capacity, and any
-// excess is deducted from the following windows.
+// A window shorter than a minute lasts only a few gossip rounds. If its buckets were reset at each
+// boundary like those of other quotas, the nodes together would overshoot in every window, and the
+// excess would never be repaid. So such a limit is implemented as a token bucket that refills one
+// capacity per window, on a clock that moves only at the start of each window. Each step of that
+// clock clears usage up to the capacity, and any excess is deducted from the following windows.
 
-// stepClock is the clock of a short window. Its reading, called the step, is that of a refill clock rounded up to a multiple of the window's length,
-// and stays constant until the next window starts. The wall clock only decides when it advances. How far it advances follows the refill clock, so
+// stepClock is the clock of a short window. Its reading, called the step, is that of a refill clock
+// rounded up to a multiple of the window's length, and stays constant until the next window starts.
+// The wall clock only decides when it advances. How far it advances follows the refill clock, so
 // partitions and wrong clocks affect a short window like any other token bucket.
 type stepClock struct {
 	window crdt.Interval
@@ -34,8 +36,8 @@ type stepClock struct {
 	resumed  bool       // see ResumeSteps
 }
 
-// restartError is how much a refill clock may gain during a restart. Such a gain must not round up to an extra step, because only some of the nodes
-// would take that step.
+// restartError is how much a refill clock may gain during a restart. Such a gain must not round up
+// to an extra step, because only some of the nodes would take that step.
 const restartError = int64(5 * time.Millisecond)
 
 type stepKey struct {
@@ -87,8 +89,8 @@ func (c *stepClock) advance(now time.Time) {
 	c.show(due, end)
 }
 
-// due computes from the refill clock the step of the window that begins at start, and returns it with the times that it is based on. The caller must
-// hold mu.
+// due computes from the refill clock the step of the window that begins at start, and returns it
+// with the times that it is based on. The caller must hold mu.
 func (c *stepClock) due(now, start time.Time) stepAnchor {
 	length := int64(c.window.Length())
 	reading := c.refill.Load() - int64(now.Sub(start))
@@ -99,7 +101,8 @@ func (c *stepClock) due(now, start time.Time) stepAnchor {
 	return stepAnchor{start.Unix(), step, reading}
 }
 
-// show advances the clock to due.Step, unless it is already further, and keeps it there until end. The caller must hold mu.
+// show advances the clock to due.Step, unless it is already further, and keeps it there until end.
+// The caller must hold mu.
 func (c *stepClock) show(due stepAnchor, end time.Time) {
 	due.Step = max(due.Step, c.shown.Load())
 	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down during shutdown, so keep the earlier anchor for the restart
@@ -110,9 +113,10 @@ func (c *stepClock) show(due stepAnchor, end time.Time) {
 	c.end.Store(end.Unix())
 }
 
-// mergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which the peer has refilled that bucket. Nodes whose refill
-// clocks differ slightly can round to different steps. A node that is one step behind catches up here, because its peers would otherwise treat its takes
-// as already refilled.
+// mergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which
+// the peer has refilled that bucket. Nodes whose refill clocks differ slightly can round to
+// different steps. A node that is one step behind catches up here, because its peers would
+// otherwise treat its takes as already refilled.
 func (c *stepClock) mergeAt(mark int64) int64 {
 	length := int64(c.window.Length())
 	held := c.shown.Load()
@@ -130,7 +134,8 @@ func (c *stepClock) mergeAt(mark int64) int64 {
 	return mark
 }
 
-// MergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which the peer has refilled it. See crdt.MergeAt.
+// MergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which
+// the peer has refilled it. See crdt.MergeAt.
 func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	if l.step != nil {
 		return crdt.Instant(l.step.mergeAt(int64(mark)))
@@ -138,9 +143,10 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	return crdt.MergeAt(l.Reading(), mark, maxAhead)
 }
 
-// ErasedBefore returns the reading before which the limit's buckets count as erased by e. For a short window, the result is one window earlier, because
-// a step can lag the refill clock by that much, and usage after the erasure must still count. As a result, a bucket that was used in the same window as
-// the erasure is discarded only if the node has it while the erasure is in progress.
+// ErasedBefore returns the reading before which the limit's buckets count as erased by e. For a
+// short window, the result is one window earlier, because a step can lag the refill clock by that
+// much, and usage after the erasure must still count. As a result, a bucket that was used in the
+// same window as the erasure is discarded only if the node has it while the erasure is in progress.
 func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 	before := e.Clock[l.Policy]
 	if l.Strict {
@@ -152,11 +158,12 @@ func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 	return before
 }
 
-// Steps reports whether the limit has a window shorter than a minute. Such a limit is enforced as a token bucket, so its Window field is NoWindow.
-// Quota returns the configured window.
+// Steps reports whether the limit has a window shorter than a minute. Such a limit is enforced as a
+// token bucket, so its Window field is NoWindow. Quota returns the configured window.
 func (l *Limit) Steps() bool { return l.step != nil }
 
-// Quota returns the configured window, including one shorter than a minute. It returns the zero Interval if the limit has no fixed window.
+// Quota returns the configured window, including one shorter than a minute. It returns the zero
+// Interval if the limit has no fixed window.
 func (l *Limit) Quota() crdt.Interval {
 	if l.step != nil {
 		return l.step.window
@@ -164,7 +171,8 @@ func (l *Limit) Quota() crdt.Interval {
 	return l.Interval()
 }
 
-// RefillRate returns the configured refill rate. It is zero for every kind of window, even those that use Rate internally.
+// RefillRate returns the configured refill rate. It is zero for every kind of window, even those
+// that use Rate internally.
 func (l *Limit) RefillRate() crdt.Rate {
 	if l.refillsPer() > 0 {
 		return crdt.Rate{}
@@ -172,7 +180,8 @@ func (l *Limit) RefillRate() crdt.Rate {
 	return l.Rate
 }
 
-// Step starts the short windows that are due, and returns when the next one starts, or the zero time if there are none.
+// Step starts the short windows that are due, and returns when the next one starts, or the zero
+// time if there are none.
 func (f *InForce) Step(now time.Time) (next time.Time) {
 	for _, c := range f.steps {
 		c.advance(now)

@@ -9,11 +9,14 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A short window (one under a minute) resets each time its stepClock takes a step, and that clock follows the refill clock. After a restart, the
-// refill clock adds the downtime late, and underestimates it. A token bucket loses about a second of refill that way, but a short window would lose a
-// whole reset. So a starting node continues from the last window of its previous run, and adds one step for each window that has started since.
+// A short window (one under a minute) resets each time its stepClock takes a step, and that clock
+// follows the refill clock. After a restart, the refill clock adds the downtime late, and
+// underestimates it. A token bucket loses about a second of refill that way, but a short window
+// would lose a whole reset. So a starting node continues from the last window of its previous run,
+// and adds one step for each window that has started since.
 
-// stepAnchor relates a step of a stepClock to wall-clock time. The zero value means that there is no anchor.
+// stepAnchor relates a step of a stepClock to wall-clock time. The zero value means that there is
+// no anchor.
 type stepAnchor struct {
 	Start   int64 `json:"start"`   // the start of a window, in Unix seconds
 	Step    int64 `json:"step"`    // the step during that window, in nanoseconds
@@ -26,8 +29,8 @@ const (
 	maxAnchorAge = 30 * 24 * 60 * 60             // in seconds; the longest downtime that the refill clock accounts for
 )
 
-// at extrapolates the anchor to the window that begins at start, assuming that the clock ran without a pause. It returns false if start is before the
-// anchor, or more than maxAnchorAge after it.
+// at extrapolates the anchor to the window that begins at start, assuming that the clock ran
+// without a pause. It returns false if start is before the anchor, or more than maxAnchorAge after it.
 func (a stepAnchor) at(start time.Time) (stepAnchor, bool) {
 	age := start.Unix() - a.Start
 	passed := age * int64(time.Second)
@@ -44,8 +47,8 @@ func (c *stepClock) name() string {
 	return fmt.Sprint(c.window.Length(), " strict")
 }
 
-// SaveSteps encodes the anchors of all short windows of this run for RestoreSteps. It returns nil if there were none. It is for use within this
-// module.
+// SaveSteps encodes the anchors of all short windows of this run for RestoreSteps. It returns nil
+// if there were none. It is for use within this module.
 func SaveSteps(f *InForce) json.RawMessage {
 	if len(f.steps) == 0 {
 		return nil
@@ -60,7 +63,8 @@ func SaveSteps(f *InForce) json.RawMessage {
 	return saved
 }
 
-// RestoreSteps loads the anchors that SaveSteps encoded in the node's previous run. It is for use within this module.
+// RestoreSteps loads the anchors that SaveSteps encoded in the node's previous run. It is for use
+// within this module.
 func RestoreSteps(f *InForce, saved json.RawMessage) {
 	var anchors map[string]stepAnchor
 	if json.Unmarshal(saved, &anchors) != nil {
@@ -75,9 +79,10 @@ func RestoreSteps(f *InForce, saved json.RawMessage) {
 	}
 }
 
-// InferStep derives the stepAnchor of a short window from a stored bucket, for when RestoreSteps has none, as on a new disk or after an upgrade. The
-// parameter mark is the step up to which the bucket was refilled (Bucket.Mark). The parameters stored and readings are the wall-clock time and the
-// refill-clock readings at which the bucket was stored. InferStep is for use within this module.
+// InferStep derives the stepAnchor of a short window from a stored bucket, for when RestoreSteps
+// has none, as on a new disk or after an upgrade. The parameter mark is the step up to which the
+// bucket was refilled (Bucket.Mark). The parameters stored and readings are the wall-clock time and
+// the refill-clock readings at which the bucket was stored. InferStep is for use within this module.
 func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Readings) {
 	c := l.step
 	if c == nil {
@@ -99,8 +104,9 @@ func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Read
 	}
 }
 
-// ResumeSteps advances each step clock by the windows that have started since the node's previous run. Call it on every tick once the node knows the
-// time, its stored buckets and its peers' clocks. It is for use within this module.
+// ResumeSteps advances each step clock by the windows that have started since the node's previous
+// run. Call it on every tick once the node knows the time, its stored buckets and its peers'
+// clocks. It is for use within this module.
 func ResumeSteps(f *InForce, now time.Time) {
 	for _, c := range f.steps {
 		c.resume(now)
@@ -116,7 +122,8 @@ func (c *stepClock) resume(now time.Time) {
 	start, end := c.window.Around(now, time.UTC)
 	due := c.due(now, start)
 	if exact, ok := c.anchor.at(start); ok && due.Step < exact.Step {
-		// Move the refill clock forward too, because later steps are computed from it, as are the steps of peers that have no anchor.
+		// Move the refill clock forward too, because later steps are computed from it, as are the
+		// steps of peers that have no anchor.
 		if !refill.CatchUp(c.clocks, c.refill, crdt.Instant(exact.Reading)+crdt.Instant(now.Sub(start))) {
 			return
 		}

@@ -10,7 +10,8 @@ import (
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// runTo advances the clock to the wall-clock time noon+offset, with the refill clock reading offset+lead. It returns the step in seconds.
+// runTo advances the clock to the wall-clock time noon+offset, with the refill clock reading
+// offset+lead. It returns the step in seconds.
 func (c *stepClock) runTo(offset, lead time.Duration) int64 {
 	c.refill.Store(int64(offset + lead))
 	c.advance(noon.Add(offset))

@@ -11,8 +11,10 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// For a caller-sized limit, each call supplies the capacity and the rate, for example from a database. The rate is appended to the bucket's key, so
-// that all nodes refill the bucket at the same rate. The capacity is not, because buckets do not depend on a capacity. An example of such a key:
+// For a caller-sized limit, each call supplies the capacity and the rate, for example from a
+// database. The rate is appended to the bucket's key, so that all nodes refill the bucket at the
+// same rate. The capacity is not, because buckets do not depend on a capacity. An example of such a
+// key:
 //
 //	tenant-7 NUL 1/100000    10 tokens per second, written in thousandths of a token per nanosecond
 
@@ -31,7 +33,8 @@ type sizes struct {
 	overflowed atomic.Bool // the map was cleared at some point, so buckets may have rates that it lacks
 }
 
-// newSizes returns an empty cache that still knows the rates requested from was, the limit's previous version, which may be nil.
+// newSizes returns an empty cache that still knows the rates requested from was, the limit's
+// previous version, which may be nil.
 func newSizes(most Size, was *Limit) *sizes {
 	s := &sizes{most: most, by: map[Size]*Limit{}}
 	if was != nil && was.sizes != nil {
@@ -43,7 +46,8 @@ func newSizes(most Size, was *Limit) *sizes {
 	return s
 }
 
-// Rates returns the refill rates that callers have recently supplied for a sized limit, in no particular order.
+// Rates returns the refill rates that callers have recently supplied for a sized limit, in no
+// particular order.
 func (l *Limit) Rates() []crdt.Rate {
 	l.sizes.mu.RLock()
 	defer l.sizes.mu.RUnlock()
@@ -57,13 +61,15 @@ func (l *Limit) Rates() []crdt.Rate {
 // KnowsAllRates reports whether the result of Rates includes the rate of every bucket of the limit.
 func (l *Limit) KnowsAllRates() bool { return !l.sizes.overflowed.Load() }
 
-// FillsQuickly reports whether a bucket of this caller-supplied size refills completely within a few ticks of the refill clock. The tick is chosen
-// for the configured limits and is too coarse for such a bucket, so takes have to interpolate between ticks.
+// FillsQuickly reports whether a bucket of this caller-supplied size refills completely within a
+// few ticks of the refill clock. The tick is chosen for the configured limits and is too coarse for
+// such a bucket, so takes have to interpolate between ticks.
 func (l *Limit) FillsQuickly() bool {
 	return l.sizes != nil && l.Rate.Time(l.Capacity) < ticksToFill*coarsestTick
 }
 
-// maxSizes is the maximum number of cached variants of one limit, at about 500 bytes each. When the cache is full, it is cleared.
+// maxSizes is the maximum number of cached variants of one limit, at about 500 bytes each. When the
+// cache is full, it is cleared.
 const maxSizes = 10_000
 
 // sized returns the variant of the limit for a size, from the cache if possible.
@@ -96,7 +102,8 @@ func (l *Limit) sized(size Size) *Limit {
 	return &next
 }
 
-// sizedBy returns the variant of the limit for a bucket key. It has the rate encoded in the key, and the maximum capacity.
+// sizedBy returns the variant of the limit for a bucket key. It has the rate encoded in the key,
+// and the maximum capacity.
 func (l *Limit) sizedBy(key string) *Limit {
 	size := l.sizes.most
 	if i := strings.LastIndexByte(key, 0); i >= 0 {
@@ -107,7 +114,8 @@ func (l *Limit) sizedBy(key string) *Limit {
 	return l.sized(size)
 }
 
-// AppendSized appends to b the bucket key for a caller's key and rate. A long key is replaced by its hash, to leave room for the rate.
+// AppendSized appends to b the bucket key for a caller's key and rate. A long key is replaced by
+// its hash, to leave room for the rate.
 func AppendSized(b []byte, key string, rate crdt.Rate) []byte {
 	const maxSuffix = 1 + 20 + 1 + 20 // NUL, numerator, slash, denominator
 	if len(key) > crdt.MaxKey-maxSuffix {
@@ -118,7 +126,8 @@ func AppendSized(b []byte, key string, rate crdt.Rate) []byte {
 	return rate.AppendExact(append(b, 0))
 }
 
-// Shown returns a bucket key as it is shown to users, which is without the rate suffix of a caller-sized limit.
+// Shown returns a bucket key as it is shown to users, which is without the rate suffix of a
+// caller-sized limit.
 func (l *Limit) Shown(key string) string {
 	if l.sizes == nil {
 		return key
@@ -129,7 +138,8 @@ func (l *Limit) Shown(key string) string {
 	return key
 }
 
-// MostRate returns the limit's refill rate, or for a caller-sized limit the highest rate that callers may supply.
+// MostRate returns the limit's refill rate, or for a caller-sized limit the highest rate that
+// callers may supply.
 func (l *Limit) MostRate() crdt.Rate {
 	if l.sizes != nil {
 		return l.sizes.most.Rate
@@ -148,7 +158,8 @@ func (l *Limit) SizedBy() string {
 // Sized reports whether callers supply the limit's capacity and rate.
 func (l *Limit) Sized() bool { return l.sizes != nil }
 
-// In returns the variant of a caller-sized limit for a size. It returns an *api.Refusal if the size is outside the configured range.
+// In returns the variant of a caller-sized limit for a size. It returns an *api.Refusal if the size
+// is outside the configured range.
 func (l *Limit) In(size Size) (*Limit, error) {
 	most := l.sizes.most
 	switch {
@@ -161,8 +172,9 @@ func (l *Limit) In(size Size) (*Limit, error) {
 	return l.sized(size), nil
 }
 
-// Clamped is like In, for callers that cannot handle an error. It replaces a capacity or rate above the configured maximum, and a rate of zero, with
-// that maximum. It accepts a capacity of zero, which every cost exceeds.
+// Clamped is like In, for callers that cannot handle an error. It replaces a capacity or rate above
+// the configured maximum, and a rate of zero, with that maximum. It accepts a capacity of zero,
+// which every cost exceeds.
 func (l *Limit) Clamped(size Size) *Limit {
 	most := l.sizes.most
 	if size.Rate == (crdt.Rate{}) || size.Rate.Above(most.Rate) {
@@ -172,8 +184,8 @@ func (l *Limit) Clamped(size Size) *Limit {
 	return l.sized(size)
 }
 
-// Asked returns the variant of the limit that applies to a caller's key, and the key of its bucket. For a caller-sized limit, it uses the maximum
-// size, which applies unless the caller supplies another.
+// Asked returns the variant of the limit that applies to a caller's key, and the key of its bucket.
+// For a caller-sized limit, it uses the maximum size, which applies unless the caller supplies another.
 func (l *Limit) Asked(key string) (*Limit, string) {
 	if l.sizes == nil {
 		return l.For(key), key

@@ -9,14 +9,16 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// A ban is a limit with count_when. Deciding and counting are separate steps for it: a take only reads its bucket, and package decision counts the
-// request afterwards, if at all. Both steps ignore the tokens that a partition withholds, or a small quota would ban keys that have done nothing.
+// A ban is a limit with count_when. Deciding and counting are separate steps for it: a take only
+// reads its bucket, and package decision counts the request afterwards, if at all. Both steps
+// ignore the tokens that a partition withholds, or a small quota would ban keys that have done nothing.
 
 // isBan reports whether the ask is decided by decideBan.
 func (a *Ask) isBan() bool { return a.Limit.CountWhen != nil && !a.Blocked && !a.Exempt }
 
-// decideBan denies a key that has no token left or is locked out. It takes nothing, and creates no bucket. The first denial starts the lockout,
-// whatever the other limits of the request say. The caller holds no shard's lock.
+// decideBan denies a key that has no token left or is locked out. It takes nothing, and creates no
+// bucket. The first denial starts the lockout, whatever the other limits of the request say. The
+// caller holds no shard's lock.
 func (n *Limiter) decideBan(a *Ask) {
 	n.readBan(a)
 	l := a.Limit
@@ -83,8 +85,9 @@ func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials
 	}
 }
 
-// chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban denies the key, so that the ban ends when its
-// Retry-After says. Without memory for the bucket, it uses no overflow bucket, which would ban other keys. It returns what it has added.
+// chargeBan adds tokens to the usage of a ban, up to its capacity. It does nothing while the ban
+// denies the key, so that the ban ends when its Retry-After says. Without memory for the bucket, it
+// uses no overflow bucket, which would ban other keys. It returns what it has added.
 func (n *Limiter) chargeBan(l *Limit, key string, tokens int64, cause denials.Cause) (charged crdt.Milli) {
 	n.start.Use()
 	if lockedFor, _ := n.lockout(l, key); lockedFor > 0 {

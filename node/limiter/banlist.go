@@ -9,10 +9,12 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// banBatch is how many keys EachBan holds at once. It describes them between two parts of its scan, because that opens other buckets.
+// banBatch is how many keys EachBan holds at once. It describes them between two parts of its scan,
+// because that opens other buckets.
 const banBatch = 1000
 
-// EachBan visits the keys that are banned or locked out by one of the limits. It scans the table once, or not at all if no such key can exist.
+// EachBan visits the keys that are banned or locked out by one of the limits. It scans the table
+// once, or not at all if no such key can exist.
 func (n internals) EachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
 	type candidate struct {
 		bucketOf
@@ -43,7 +45,8 @@ func (n internals) EachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
 	}
 }
 
-// banSeries returns the bans and the hidden lockout limits that have buckets, and the configured limit of each. Both are indexed by series.
+// banSeries returns the bans and the hidden lockout limits that have buckets, and the configured
+// limit of each. Both are indexed by series.
 func banSeries(limits []*Limit) (scanned, owners map[uint32]*Limit) {
 	scanned, owners = map[uint32]*Limit{}, map[uint32]*Limit{}
 	for _, l := range limits {
@@ -65,7 +68,8 @@ func denies(b *store.Handle, isLockout bool) bool {
 	return !hasToken(b.Limit, b.LevelAt(&b.Limit.Definition, b.Limit.Reading()))
 }
 
-// askBanned is readBan for a key of the list. For a caller-sized limit it reads only the lockout, as the bucket depends on the next request's rate.
+// askBanned is readBan for a key of the list. For a caller-sized limit it reads only the lockout,
+// as the bucket depends on the next request's rate.
 func (n *Limiter) askBanned(l *Limit, key string) Ask {
 	a := Ask{Key: key, Decision: Decision{Limit: l}}
 	if l.Sized() {

@@ -12,7 +12,8 @@ import (
 // Segments is the number of segments into which persistent stores divide the buckets.
 const Segments = limit.Segments
 
-// Buckets exposes all buckets of a Limiter as a replicated collection (see node/replica), for gossip and the persistent stores.
+// Buckets exposes all buckets of a Limiter as a replicated collection (see node/replica), for
+// gossip and the persistent stores.
 type Buckets struct {
 	collection
 	limiter *Limiter
@@ -25,8 +26,9 @@ func (n *Limiter) Buckets() *Buckets {
 	return &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
 }
 
-// SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent stores. Gossip does not use it, and sends these
-// buckets together with all others. It is for use within this module.
+// SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent
+// stores. Gossip does not use it, and sends these buckets together with all others. It is for use
+// within this module.
 func SlidingBuckets(n *Limiter) *Buckets {
 	b := n.Buckets()
 	store.SelectCells(&b.collection)
@@ -44,8 +46,8 @@ func (b *Buckets) Load(batch []byte, made time.Time, clock crdt.Readings) error 
 	return b.collection.Load(batch, made, clock)
 }
 
-// hear handles a set of limits received from a peer. While this node is starting, it applies the set immediately, because the buckets that follow in
-// the same batch depend on it.
+// hear handles a set of limits received from a peer. While this node is starting, it applies the
+// set immediately, because the buckets that follow in the same batch depend on it.
 func (n *Limiter) hear(set *crdt.Set) {
 	if n.CaughtUp() {
 		n.limits.Offer(set)
@@ -59,20 +61,23 @@ func (n *Limiter) hear(set *crdt.Set) {
 // Readings returns the present readings of the refill clock.
 func (n *Limiter) Readings() crdt.Readings { return n.refill.Readings() }
 
-// PurgeErased removes the buckets that erased customers have not used since their erasure, in all windows and of removed limits too.
+// PurgeErased removes the buckets that erased customers have not used since their erasure, in all
+// windows and of removed limits too.
 func (n *Limiter) PurgeErased() { n.store.PurgeErased() }
 
-// Erasure returns the latest erasure of the customers in a key. It also works for a limit that is not active.
+// Erasure returns the latest erasure of the customers in a key. It also works for a limit that is
+// not active.
 func (n *Limiter) Erasure(limit, key string) ledger.Erasure { return n.store.Erasure(limit, key) }
 
-// KeepsWindow reports whether the node still keeps the usage of a quota's window, either in active buckets or in buckets that are kept in case a
-// config edit is reverted. The window's top-ups must not expire while that usage is kept.
+// KeepsWindow reports whether the node still keeps the usage of a quota's window, either in active
+// buckets or in buckets that are kept in case a config edit is reverted. The window's top-ups must
+// not expire while that usage is kept.
 func (n *Limiter) KeepsWindow(name string, window uint32) bool {
 	return n.store.KeepsWindow(name, window)
 }
 
-// ReachedAllFor returns for how long this node has continuously had all stored data loaded and every member reachable. It returns 0 if that is not
-// the case now.
+// ReachedAllFor returns for how long this node has continuously had all stored data loaded and
+// every member reachable. It returns 0 if that is not the case now.
 func (n *Limiter) ReachedAllFor() time.Duration { return n.store.ReachedAllFor() }
 
 type bucketOf struct {

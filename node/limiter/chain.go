@@ -8,12 +8,14 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// A spending chain is a list of quotas that are spent in order (see crdt.Definition.Then). A request has a single Ask for the whole chain, whose
-// Limit is the first quota. A take reads the levels of all quotas, splits the cost into one share per quota, and takes the shares atomically, as it
-// does for a group.
+// A spending chain is a list of quotas that are spent in order (see crdt.Definition.Then). A
+// request has a single Ask for the whole chain, whose Limit is the first quota. A take reads the
+// levels of all quotas, splits the cost into one share per quota, and takes the shares atomically,
+// as it does for a group.
 
-// Chain holds the additional results of an Ask whose limit starts a spending chain. The Level and the waits of such an Ask describe the whole chain.
-// The arrays have one element per quota, in the order of limit.InForce.AppendChain. It is for use within this module.
+// Chain holds the additional results of an Ask whose limit starts a spending chain. The Level and
+// the waits of such an Ask describe the whole chain. The arrays have one element per quota, in the
+// order of limit.InForce.AppendChain. It is for use within this module.
 type Chain struct {
 	Spent              [crdt.MaxChain]int64 // the tokens taken from each quota
 	Former             *api.Spent           // for a retry or a refund: the shares of quotas that a config edit has removed from the chain
@@ -24,18 +26,21 @@ type Chain struct {
 	RenewsFirst        uint8                // the index of the quota whose window ends first; 0 if none renews
 	Summed             bool                 // the result describes the whole chain; false for a credit, top-up or reset of one quota
 
-	// IsEstimate says that the cost is a reservation's estimate, and not usage. The result does not keep it.
+	// IsEstimate says that the cost is a reservation's estimate, and not usage. The result does not
+	// keep it.
 	IsEstimate bool
 
-	// ReachesStrict means that the request needs tokens from a strict quota, and permits this node to take them. A take that reaches a strict quota
-	// while the flag is false only sets the flag and takes nothing, so that the caller can forward the request to the leader.
+	// ReachesStrict means that the request needs tokens from a strict quota, and permits this node
+	// to take them. A take that reaches a strict quota while the flag is false only sets the flag
+	// and takes nothing, so that the caller can forward the request to the leader.
 	ReachesStrict bool
 }
 
 // IsChain reports whether an ask follows a spending chain.
 func (a *Ask) IsChain() bool { return a.Limit.Then != "" && !a.Exempt }
 
-// involvesChain reports whether an ask starts a spending chain, or names the last quota of one that has open estimates.
+// involvesChain reports whether an ask starts a spending chain, or names the last quota of one that
+// has open estimates.
 func (n *Limiter) involvesChain(asks []Ask) bool {
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Then != "" || n.earlierMayHold(a.Limit, a.Key) {
@@ -45,8 +50,9 @@ func (n *Limiter) involvesChain(asks []Ask) bool {
 	return false
 }
 
-// exceedsChain reports whether an ask's cost exceeds the total capacity of its chain, and if so, fills in the ask's result. It is always false if the
-// chain has a prepaid quota, which is one with a base capacity of 0.
+// exceedsChain reports whether an ask's cost exceeds the total capacity of its chain, and if so,
+// fills in the ask's result. It is always false if the chain has a prepaid quota, which is one with
+// a base capacity of 0.
 func (n *Limiter) exceedsChain(a *Ask) bool {
 	c := n.balancesOf(a)
 	rest := max(1, a.Cost)
@@ -60,19 +66,20 @@ func (n *Limiter) exceedsChain(a *Ask) bool {
 	return true
 }
 
-// drawnChain tracks one chain during drawChains. ask is the index of its Ask in the request, and parts[from:to] are the asks for its shares.
+// drawnChain tracks one chain during drawChains. ask is the index of its Ask in the request, and
+// parts[from:to] are the asks for its shares.
 type drawnChain struct {
 	balances
 	ask, from, to int
 	shares        [crdt.MaxChain]int64 // zero if the chain does not cover the cost
 }
 
-// maxSplits is the maximum number of attempts to split and take one request. An attempt is repeated only if a concurrent take has drained one of the
-// quotas.
+// maxSplits is the maximum number of attempts to split and take one request. An attempt is repeated
+// only if a concurrent take has drained one of the quotas.
 const maxSplits = 100
 
-// drawChains implements DrawHere for a request that includes spending chains. If a concurrent take changes a level between splitting the cost and
-// taking the shares, it splits the cost again.
+// drawChains implements DrawHere for a request that includes spending chains. If a concurrent take
+// changes a level between splitting the cost and taking the shares, it splits the cost again.
 func (n *Limiter) drawChains(asks []Ask) bool {
 	for i := range asks {
 		if n.needsLock(&asks[i]) {
@@ -111,8 +118,9 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 	}
 }
 
-// splitAll appends to the slice parts the asks that have no spending chain, followed by one ask for each quota's share of the other asks. It
-// describes each chain in the slice chains. It returns nil slices if the request has to go to the leader of strict limits.
+// splitAll appends to the slice parts the asks that have no spending chain, followed by one ask for
+// each quota's share of the other asks. It describes each chain in the slice chains. It returns nil
+// slices if the request has to go to the leader of strict limits.
 func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []drawnChain) {
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Then == "" {
@@ -157,7 +165,8 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 	return parts, chains
 }
 
-// lostRace reports whether a draw was denied only because buckets have lost tokens since they were read.
+// lostRace reports whether a draw was denied only because buckets have lost tokens since they were
+// read.
 func lostRace(parts []Ask, chains []drawnChain) bool {
 	if len(chains) == 0 || slices.ContainsFunc(parts[:chains[0].from], func(a Ask) bool { return !a.Allowed }) {
 		return false
@@ -176,7 +185,8 @@ func lostRace(parts []Ask, chains []drawnChain) bool {
 	return true
 }
 
-// gather combines the results of a chain's shares into the result of its ask. The parameter taken says whether the request as a whole was allowed.
+// gather combines the results of a chain's shares into the result of its ask. The parameter taken
+// says whether the request as a whole was allowed.
 func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 	a.Allowed = true
 	a.Chain.Spent = [crdt.MaxChain]int64{}
@@ -198,7 +208,8 @@ func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 	n.conclude(a, &c.balances)
 }
 
-// ReadChain sets the level, the sums and the waits of an ask from its chain. It is for use within this module.
+// ReadChain sets the level, the sums and the waits of an ask from its chain. It is for use within
+// this module.
 func ReadChain(n *Limiter, a *Ask) {
 	c := n.readBalances(a)
 	n.conclude(a, &c)
@@ -216,7 +227,8 @@ func (n *Limiter) readBalances(a *Ask) balances {
 	return c
 }
 
-// conclude sets the level, the sums, the warnings and the waits of an ask from the balances of its chain.
+// conclude sets the level, the sums, the warnings and the waits of an ask from the balances of its
+// chain.
 func (n *Limiter) conclude(a *Ask, c *balances) {
 	a.Limit = c.limits[0]
 	a.Level, _ = c.remaining()
@@ -250,7 +262,8 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 	}
 }
 
-// noteChainWarning makes Decision.WarnsAt describe the chain, for Go callers that get only the Decision.
+// noteChainWarning makes Decision.WarnsAt describe the chain, for Go callers that get only the
+// Decision.
 func (a *Ask) noteChainWarning() {
 	a.ofChain = a.Chain.Summed
 	a.chainWarnsAt = slices.Max(a.Chain.WarnsAt[:])
@@ -259,7 +272,8 @@ func (a *Ask) noteChainWarning() {
 // renews reports whether a quota gets new tokens when its window ends.
 func renews(l *Limit) bool { return l.Window != crdt.Lifetime && l.Base() > 0 }
 
-// ChargeReachesStrict reports whether the charge of an ask would reach a strict quota of its chain. It is for use within this module.
+// ChargeReachesStrict reports whether the charge of an ask would reach a strict quota of its chain.
+// It is for use within this module.
 func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 	if !a.IsChain() {
 		return false
@@ -269,7 +283,8 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 	return strict
 }
 
-// ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's buckets. It is for use within this module.
+// ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's
+// buckets. It is for use within this module.
 func ChargeChain(n *Limiter, a *Ask) {
 	if n.needsLock(a) {
 		n.estimates.Lock()
@@ -303,7 +318,8 @@ func (n *Limiter) predictChain(a *Ask) {
 	}
 }
 
-// AppendFollowers appends an ask for each later quota of the chains in asks. It is for use within this module.
+// AppendFollowers appends an ask for each later quota of the chains in asks. It is for use within
+// this module.
 func AppendFollowers(n *Limiter, dst, asks []Ask) []Ask {
 	for i := range asks {
 		if a := &asks[i]; a.IsChain() {

@@ -21,8 +21,9 @@ func (n *Limiter) balancesOf(a *Ask) (c balances) {
 	return c
 }
 
-// spendableBalances is balancesOf for an ask that is about to be paid. If an overflow bucket will pay for a quota, that bucket's level counts.
-// The asks in earlier belong to the same request, and are paid first.
+// spendableBalances is balancesOf for an ask that is about to be paid. If an overflow bucket will
+// pay for a quota, that bucket's level counts. The asks in earlier belong to the same request, and
+// are paid first.
 func (n *Limiter) spendableBalances(a *Ask, earlier []Ask) balances {
 	c := n.balancesOf(a)
 	rest := max(1, a.Cost)
@@ -41,7 +42,8 @@ func (n *Limiter) spendableBalances(a *Ask, earlier []Ask) balances {
 	return c
 }
 
-// left returns the whole tokens left in quota i, including those that a partition withholds. It returns 0 for a quota in debt.
+// left returns the whole tokens left in quota i, including those that a partition withholds. It
+// returns 0 for a quota in debt.
 func (c *balances) left(i int) int64 {
 	if c.limits[i].Unlimited {
 		return crdt.MaxUsed + 1
@@ -49,8 +51,9 @@ func (c *balances) left(i int) int64 {
 	return max(0, c.levels[i]+c.limits[i].Withheld).Whole()
 }
 
-// split divides a cost among the quotas in order, and assigns whatever does not fit to the last one. It also reports whether it reached a strict
-// quota. A share can include tokens that a partition withholds, so that the take is denied instead of being paid for by a later quota.
+// split divides a cost among the quotas in order, and assigns whatever does not fit to the last
+// one. It also reports whether it reached a strict quota. A share can include tokens that a
+// partition withholds, so that the take is denied instead of being paid for by a later quota.
 func (c *balances) split(cost int64) (shares [crdt.MaxChain]int64, strict bool) {
 	for i := 0; i < c.n && cost > 0; i++ {
 		shares[i] = min(cost, c.left(i))
@@ -73,8 +76,8 @@ func (c *balances) covers(shares *[crdt.MaxChain]int64) bool {
 	return true
 }
 
-// deduct lowers the levels by what the other asks of the same request will take from the same buckets. It ignores an ask whose cost does not fit,
-// because that ask takes nothing.
+// deduct lowers the levels by what the other asks of the same request will take from the same
+// buckets. It ignores an ask whose cost does not fit, because that ask takes nothing.
 func (c *balances) deduct(key string, others []Ask) {
 	for i := range others {
 		other := &others[i]

@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// An open estimate holds room in a whole spending chain, but does not decide which quota pays for other usage. So usage is split by what confirmed
-// usage has left of each quota, and can overdraw a quota by the estimates in it.
+// An open estimate holds room in a whole spending chain, but does not decide which quota pays for
+// other usage. So usage is split by what confirmed usage has left of each quota, and can overdraw a
+// quota by the estimates in it.
 
 func (n internals) UseEstimates(e private.Estimates) any {
 	n.estimates = e
@@ -23,10 +24,12 @@ func (n internals) WithoutEstimates(l *Limit, key string, excess crdt.Milli) crd
 	return max(0, excess-n.estimates.Reserved(l, key))
 }
 
-// mayPassOn reports whether a later quota pays for the estimates that no longer fit into l, so that they are no debt.
+// mayPassOn reports whether a later quota pays for the estimates that no longer fit into l, so that
+// they are no debt.
 func (n *Limiter) mayPassOn(l *Limit) bool { return l.Then != "" && n.estimates != nil }
 
-// passedOn returns those estimates by series and key, for a walk over the buckets, which cannot look them up under a shard's lock.
+// passedOn returns those estimates by series and key, for a walk over the buckets, which cannot
+// look them up under a shard's lock.
 func (n *Limiter) passedOn(limits []*Limit) map[uint32]map[string]crdt.Milli {
 	all := map[uint32]map[string]crdt.Milli{}
 	for _, l := range limits {
@@ -41,7 +44,8 @@ func (n *Limiter) passedOn(limits []*Limit) map[uint32]map[string]crdt.Milli {
 	return all
 }
 
-// needsLock reports whether the caller must lock n.estimates and continue with n.locked, so that an ask's buckets and estimates match.
+// needsLock reports whether the caller must lock n.estimates and continue with n.locked, so that an
+// ask's buckets and estimates match.
 func (n *Limiter) needsLock(a *Ask) bool {
 	if n.locked == nil || a.Exempt && a.Limit.Then == "" {
 		return false
@@ -50,8 +54,8 @@ func (n *Limiter) needsLock(a *Ask) bool {
 	return a.Limit.Then != "" && n.estimates.MayHold(a.Limit, a.Key) || n.earlierMayHold(chain[len(chain)-1], a.Key)
 }
 
-// readEstimates adds the open estimates to the balances. Those in a quota that covers the cost anyway do not matter. The asks in paid belong to the
-// same request, and are paid first.
+// readEstimates adds the open estimates to the balances. Those in a quota that covers the cost
+// anyway do not matter. The asks in paid belong to the same request, and are paid first.
 func (n *Limiter) readEstimates(c *balances, a *Ask, paid []Ask) {
 	if isLocked := n.estimates != nil && n.locked == nil; !isLocked {
 		return
@@ -75,10 +79,12 @@ func (c *balances) confirmed() balances {
 	return without
 }
 
-// overdrawn returns how much of the estimates in quota i no longer fits there. That much needs room in the other quotas.
+// overdrawn returns how much of the estimates in quota i no longer fits there. That much needs room
+// in the other quotas.
 func (c *balances) overdrawn(i int) crdt.Milli { return min(c.held[i], max(0, -c.levels[i])) }
 
-// remaining returns what confirmed usage has left of all quotas, minus all estimates, and how much of that is overdrawn.
+// remaining returns what confirmed usage has left of all quotas, minus all estimates, and how much
+// of that is overdrawn.
 func (c *balances) remaining() (left, overdrawn crdt.Milli) {
 	overdrawn = c.heldOutside
 	for i := range c.n {
@@ -88,8 +94,9 @@ func (c *balances) remaining() (left, overdrawn crdt.Milli) {
 	return max(0, left-overdrawn), overdrawn
 }
 
-// decide splits a cost, and reports whether the chain allows it, and whether only the leader of strict limits can tell. An estimate is placed
-// where tokens are left, and usage where confirmed usage has left some.
+// decide splits a cost, and reports whether the chain allows it, and whether only the leader of
+// strict limits can tell. An estimate is placed where tokens are left, and usage where confirmed
+// usage has left some.
 func (c *balances) decide(cost int64, isEstimate bool) (shares [crdt.MaxChain]int64, fits, strict bool) {
 	shares, _ = c.split(cost)
 	_, strict = c.split(cost + c.heldInFirst.Whole())

@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// waitForChain sets the waits of an ask that a spending chain has denied. It picks the earliest event after which the cost fits: the end of a window,
-// the expiry of an override, or the expiry of enough open reservations.
+// waitForChain sets the waits of an ask that a spending chain has denied. It picks the earliest
+// event after which the cost fits: the end of a window, the expiry of an override, or the expiry of
+// enough open reservations.
 func (n *Limiter) waitForChain(a *Ask, c *balances) {
 	consider := func(wait, spread time.Duration) {
 		if wait < a.ResetAfter {
@@ -30,8 +31,8 @@ func (n *Limiter) waitForChain(a *Ask, c *balances) {
 	}
 }
 
-// missingAt returns how many tokens the chain will lack for an ask's cost at a given time, assuming no further takes. The result is 0 or negative if
-// the cost will fit. The zero time means now.
+// missingAt returns how many tokens the chain will lack for an ask's cost at a given time, assuming
+// no further takes. The result is 0 or negative if the cost will fit. The zero time means now.
 func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 	cost := max(1, a.Cost)
 	then := *c
@@ -49,11 +50,12 @@ func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 	return cost
 }
 
-// freedInChain is like Config.FreedBy for all quotas of a chain together: it returns when expiring reservations will have refunded the missing
-// tokens.
+// freedInChain is like Config.FreedBy for all quotas of a chain together: it returns when expiring
+// reservations will have refunded the missing tokens.
 //
-// If k quotas have reservations, at least one of them must refund a k-th of the missing tokens by that time. So each iteration finds the quota that does
-// so first, and counts those tokens as refunded. The number of iterations is logarithmic in missing.
+// If k quotas have reservations, at least one of them must refund a k-th of the missing tokens by
+// that time. So each iteration finds the quota that does so first, and counts those tokens as
+// refunded. The number of iterations is logarithmic in missing.
 func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.Time, ok bool) {
 	if n.freedBy == nil {
 		return at, false
@@ -85,7 +87,8 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 	return at, missing == 0
 }
 
-// freedInQuota returns when the expiring reservations in quota i will have given its chain room for so many tokens.
+// freedInQuota returns when the expiring reservations in quota i will have given its chain room for
+// so many tokens.
 func (n *Limiter) freedInQuota(c *balances, i int, key string, tokens int64) (at time.Time, ok bool) {
 	l := c.limits[i]
 	if c.held[i] == 0 { // the refunds repay a debt first. Held estimates, in contrast, take room in the chain even if their quota is overdrawn

@@ -5,10 +5,12 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// An estimate that no longer fits into its quota will be paid by later ones, so it holds room there. A request can name any quota of a chain, and
-// several chains can share their last quotas. So the room is computed from all quotas that lead to one, and not from the request's own chain.
+// An estimate that no longer fits into its quota will be paid by later ones, so it holds room
+// there. A request can name any quota of a chain, and several chains can share their last quotas.
+// So the room is computed from all quotas that lead to one, and not from the request's own chain.
 
-// excess is the amount of estimates that do not fit into the current windows of some quotas, and into their previous windows.
+// excess is the amount of estimates that do not fit into the current windows of some quotas, and
+// into their previous windows.
 type excess struct{ current, previous crdt.Milli }
 
 // earlierMayHold reports whether a key has estimates in a quota that leads to l. It needs no lock.
@@ -25,7 +27,8 @@ func (n *Limiter) earlierMayHold(l *Limit, key string) bool {
 	return false
 }
 
-// heldRoom returns the room in l that a key's estimates in earlier quotas need. It locks the estimates if the caller has not.
+// heldRoom returns the room in l that a key's estimates in earlier quotas need. It locks the
+// estimates if the caller has not.
 func (n *Limiter) heldRoom(l *Limit, key string) crdt.Milli {
 	if !n.earlierMayHold(l, key) {
 		return 0
@@ -54,8 +57,8 @@ func (a *Ask) reportHeldRoom() {
 	a.overdraft = 0
 }
 
-// excessBefore returns what the preceding quotas pass on to l. The asks in paid belong to the same request, and are paid first. This function and the
-// following ones need the lock of the estimates.
+// excessBefore returns what the preceding quotas pass on to l. The asks in paid belong to the same
+// request, and are paid first. This function and the following ones need the lock of the estimates.
 func (n *Limiter) excessBefore(l *Limit, key string, paid []Ask) (sum excess) {
 	for _, name := range limit.Preceding(l) {
 		q := n.Find(name)
@@ -74,7 +77,8 @@ func (n *Limiter) excessBefore(l *Limit, key string, paid []Ask) (sum excess) {
 	return sum
 }
 
-// spare returns the tokens left in a quota. The result is negative by the estimates in it that no longer fit.
+// spare returns the tokens left in a quota. The result is negative by the estimates in it that no
+// longer fit.
 func (n *Limiter) spare(l *Limit, key string, paid []Ask) crdt.Milli {
 	c := balances{n: 1, limits: [crdt.MaxChain]*Limit{l.Default()}}
 	n.store.ReadChain(c.limits[:1], c.levels[:], key)
@@ -85,7 +89,8 @@ func (n *Limiter) spare(l *Limit, key string, paid []Ask) crdt.Milli {
 	return max(0, c.levels[0])
 }
 
-// previousExcess returns how much does not fit into a quota's previous window, of its own estimates and those that are passed on to it.
+// previousExcess returns how much does not fit into a quota's previous window, of its own estimates
+// and those that are passed on to it.
 func (n *Limiter) previousExcess(l *Limit, key string, passed crdt.Milli) crdt.Milli {
 	estimates := passed
 	if l.Previous() != nil && n.estimates.MayPassOn(l, key) {

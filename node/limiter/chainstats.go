@@ -11,7 +11,8 @@ type chainTotal struct {
 	stats  LimitStats
 }
 
-// chainTotals holds a chainTotal for each limit that starts a chain. Both slices are indexed by Limit.Index.
+// chainTotals holds a chainTotal for each limit that starts a chain. Both slices are indexed by
+// Limit.Index.
 type chainTotals struct {
 	startingAt []*chainTotal
 	containing [][]*chainTotal
@@ -32,7 +33,8 @@ func newChainTotals(force *limit.InForce) chainTotals {
 	return all
 }
 
-// add counts the key of bucket b, which the caller has locked, in every chain that contains the bucket's limit.
+// add counts the key of bucket b, which the caller has locked, in every chain that contains the
+// bucket's limit.
 func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 	for _, total := range all.containing[b.Limit.Index] {
 		if balance, isFirst := s.ChainBalance(b, total.quotas); isFirst {
@@ -41,7 +43,8 @@ func (all *chainTotals) add(s *store.Store, b *store.Handle) {
 	}
 }
 
-// fill sets the fields of st that cover the whole chain starting at l. The fields for l alone must already be set.
+// fill sets the fields of st that cover the whole chain starting at l. The fields for l alone must
+// already be set.
 func (all *chainTotals) fill(st *LimitStats, l *Limit) {
 	total := all.startingAt[l.Index]
 	if total == nil {

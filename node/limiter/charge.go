@@ -12,11 +12,12 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A charge reports usage that has already happened, so it cannot be denied. Usage beyond the capacity becomes a debt. A credit reverses a take or a
-// charge.
+// A charge reports usage that has already happened, so it cannot be denied. Usage beyond the
+// capacity becomes a debt. A credit reverses a take or a charge.
 
-// Charge records tokens that have already been used, even if the bucket has fewer left. If it returns an error, which is ErrUnknownLimit or an
-// *api.Refusal, nothing was charged. For a spending chain on a node, the result's Level, Used and Debt are sums over the chain.
+// Charge records tokens that have already been used, even if the bucket has fewer left. If it
+// returns an error, which is ErrUnknownLimit or an *api.Refusal, nothing was charged. For a
+// spending chain on a node, the result's Level, Used and Debt are sums over the chain.
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	n.start.Use()
 	a, err := n.askBucket(limit, key, cost)
@@ -38,8 +39,9 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	return n.LookAt(a.Limit, a.Key), nil
 }
 
-// MayCharge returns an error if l cannot be charged because this node does not know the cluster's time of day yet. With a wrong clock, charging a
-// quota could start a future window, which a take would refuse to start. A strict limit needs the time too, to account for how long the node was
+// MayCharge returns an error if l cannot be charged because this node does not know the cluster's
+// time of day yet. With a wrong clock, charging a quota could start a future window, which a take
+// would refuse to start. A strict limit needs the time too, to account for how long the node was
 // stopped.
 func (n *Limiter) MayCharge(l *Limit) error {
 	if l == nil || l.Window == crdt.NoWindow && !l.Strict || n.KnowsTime() {
@@ -50,8 +52,8 @@ func (n *Limiter) MayCharge(l *Limit) error {
 			"nothing was counted; retry in a second or on another node"}
 }
 
-// Credit returns up to the given number of tokens to a key's bucket, but no more than were used. The Cost of the result is the number of tokens
-// actually credited.
+// Credit returns up to the given number of tokens to a key's bucket, but no more than were used.
+// The Cost of the result is the number of tokens actually credited.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	a, err := n.askBucket(limit, key, tokens)
 	if err != nil {
@@ -65,7 +67,8 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	return asks[0].Decision, err
 }
 
-// creditHere credits up to a.Cost tokens to this node's copy of the bucket, and sets a.Cost to the number actually credited.
+// creditHere credits up to a.Cost tokens to this node's copy of the bucket, and sets a.Cost to the
+// number actually credited.
 func (n *Limiter) creditHere(a *Ask) {
 	n.start.Use()
 	d := &a.Decision
@@ -74,7 +77,8 @@ func (n *Limiter) creditHere(a *Ask) {
 	var given crdt.Milli
 	b := n.store.Open(d.Limit, a.Key, store.Find)
 	d.pass()
-	// A key without a bucket gets no credit. Either it has used nothing, or its usage is in an overflow bucket, which other keys share.
+	// A key without a bucket gets no credit. Either it has used nothing, or its usage is in an
+	// overflow bucket, which other keys share.
 	if b.Bucket != nil {
 		l := b.Limit
 		if l.Sliding > 0 && a.TakenAt != 0 {
@@ -93,14 +97,16 @@ func (n *Limiter) creditHere(a *Ask) {
 	n.waitsOf(d, a.Key)
 }
 
-// Adjust adds the parameter more, in tokens, to a key's usage. A positive value is charged even if the bucket has fewer tokens left. A negative value
-// is credited, up to the current usage. Adjust does nothing if the limit has been removed.
+// Adjust adds the parameter more, in tokens, to a key's usage. A positive value is charged even if
+// the bucket has fewer tokens left. A negative value is credited, up to the current usage. Adjust
+// does nothing if the limit has been removed.
 func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
 
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
 func (n *Limiter) AdjustAt(l *Limit, key string, more int64) { n.adjustAt(l, key, more) }
 
-// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and how many whole tokens of it fit there, or into a ban.
+// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and how
+// many whole tokens of it fit there, or into a ban.
 func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
 	n.start.Use()
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
@@ -123,8 +129,8 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 	return charged.Whole(), limit.IsOverflow(key)
 }
 
-// AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota does not keep that window, or if the given time is
-// before the window's start.
+// AdjustPrevious is like Adjust for the previous window of a quota. It does nothing if the quota
+// does not keep that window, or if the given time is before the window's start.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	n.start.Use()
 	l := n.Find(name)
@@ -136,8 +142,8 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	}
 }
 
-// adjust charges a bucket if the parameter more is positive, up to the maximum debt, and credits the bucket if it is negative. ok is false if there
-// is no memory for the bucket.
+// adjust charges a bucket if the parameter more is positive, up to the maximum debt, and credits
+// the bucket if it is negative. ok is false if there is no memory for the bucket.
 func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, ok bool) {
 	most := l.MostUsed()
 	if limit.IsOverflow(key) { // a debt would deny the other keys that share the bucket
@@ -171,8 +177,8 @@ func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, 
 	return charged, true
 }
 
-// CheckTopUp returns an error if l does not accept a top-up of the given number of tokens. l must include the key's earlier top-ups, as the Limit in
-// the result of LookAt does.
+// CheckTopUp returns an error if l does not accept a top-up of the given number of tokens. l must
+// include the key's earlier top-ups, as the Limit in the result of LookAt does.
 func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
@@ -190,10 +196,12 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	return n.MayCharge(l)
 }
 
-// TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which is an *api.Refusal, nothing has changed.
+// TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which
+// is an *api.Refusal, nothing has changed.
 //
-// It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases understand it. Unlike a top-up through the node's
-// API, it is not idempotent and is not written to disk at once.
+// It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases
+// understand it. Unlike a top-up through the node's API, it is not idempotent and is not written to
+// disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	n.start.Use()
 	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
@@ -206,7 +214,8 @@ func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	return err
 }
 
-// StoreTopUp is like TopUp, but does not call the hook Config.ToppedUp. It is for a caller that logs the top-up itself.
+// StoreTopUp is like TopUp, but does not call the hook Config.ToppedUp. It is for a caller that
+// logs the top-up itself.
 func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err

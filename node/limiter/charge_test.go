@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A charge is counted and stored even if it exceeds what is left. The debt does not carry over to the next window.
+// A charge is counted and stored even if it exceeds what is left. The debt does not carry over to
+// the next window.
 func TestAChargeIsNeverRefused(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.take(60, true, 40)
@@ -44,7 +45,8 @@ func TestAQuotaOwesAllThatWasUsed(t *testing.T) {
 	}
 }
 
-// A token bucket's debt is capped at a day's refill, or at its capacity if that is more. In shadow mode it has no debt.
+// A token bucket's debt is capped at a day's refill, or at its capacity if that is more. In shadow
+// mode it has no debt.
 func TestAMistakenChargeBlocksAKeyForADay(t *testing.T) {
 	for _, c := range []struct {
 		rate   string
@@ -79,7 +81,8 @@ func TestADebtOutlivesAChangeOfItsLimit(t *testing.T) {
 	wantLevel(t, n, "alice", -50)
 }
 
-// If there is no memory for a key's bucket, the charge empties its overflow bucket, but leaves no debt for the other keys that share it.
+// If there is no memory for a key's bucket, the charge empties its overflow bucket, but leaves no
+// debt for the other keys that share it.
 func TestAChargeWithoutMemoryUsesUpTheSharedBucket(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 1)
 	n.Take("bench", "alice", 50)
@@ -92,7 +95,8 @@ func TestAChargeWithoutMemoryUsesUpTheSharedBucket(t *testing.T) {
 	wantLevel(t, n, "alice", 50)
 }
 
-// A node that does not know the cluster's time rejects charges to a quota, because with a wrong clock a charge could start a future window.
+// A node that does not know the cluster's time rejects charges to a quota, because with a wrong
+// clock a charge could start a future window.
 func TestANodeThatDoesNotKnowTheTimeChargesNoQuota(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.reach(1)
@@ -108,7 +112,8 @@ func TestANodeThatDoesNotKnowTheTimeChargesNoQuota(t *testing.T) {
 	q.take(1, true, 99)
 }
 
-// A credit reports how many tokens it actually returned, also after a mistaken charge above the capacity.
+// A credit reports how many tokens it actually returned, also after a mistaken charge above the
+// capacity.
 func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 	n := quietNode(t, 100, "1/h", 10)
 	for _, c := range []struct{ charged, credited, given int64 }{{0, 50, 0}, {30, 50, 30}, {5000, 4000, 200}, {3, 1, 1}} {
@@ -123,7 +128,8 @@ func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 	}
 }
 
-// With on_partition: open, the debts that arise from a partition are forgiven when the partition ends. Other debts are not.
+// With on_partition: open, the debts that arise from a partition are forgiven when the partition
+// ends. Other debts are not.
 func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 	for _, c := range []struct {
 		policy crdt.Policy

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// CheckNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an allowance. Such a quota is renewed by resets, and
-// each would give the top-up away again. All plans count, because the customer may move to any of them.
+// CheckNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an
+// allowance. Such a quota is renewed by resets, and each would give the top-up away again. All
+// plans count, because the customer may move to any of them.
 func (n internals) CheckNoAllowance(l *Limit, key string) error {
 	if l.Window != crdt.Lifetime || !n.compat.Rejects(compat.AllowanceTopUp) {
 		return nil

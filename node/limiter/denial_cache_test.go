@@ -72,7 +72,8 @@ func TestARefusalHoldsUntilSomethingChanges(t *testing.T) {
 	}
 }
 
-// A denied take for a new key may evict another key's bucket. The cached denial of the evicted bucket must be dropped with it.
+// A denied take for a new key may evict another key's bucket. The cached denial of the evicted
+// bucket must be dropped with it.
 func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 	n := quietNode(t, 60, "1/d", 1)
 	n.Take("bench", "alice", 1)
@@ -92,8 +93,8 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 	}
 }
 
-// A denial under the old plan must not be cached as a denial under the new plan. In each round, the plan changes during a take whose denial will be
-// cached.
+// A denial under the old plan must not be cached as a denial under the new plan. In each round, the
+// plan changes during a take whose denial will be cached.
 func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
 	seeds.SkipSlow(t)
 	n := withPlans(t)
@@ -119,7 +120,8 @@ func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
 	}
 }
 
-// A denial that depends on more than the bucket is not cached, so repeated takes get the same full answer as the first.
+// A denial that depends on more than the bucket is not cached, so repeated takes get the same full
+// answer as the first.
 func TestSomeRefusalsAreNotRemembered(t *testing.T) {
 	for what, change := range map[string]func(n *quotas){
 		"a blocked customer": func(n *quotas) { n.give(t, "org", "acme", "", "unpaid") },
@@ -144,7 +146,8 @@ func TestSomeRefusalsAreNotRemembered(t *testing.T) {
 	}
 }
 
-// Every decision is counted exactly once, including cached denials that several cores return concurrently.
+// Every decision is counted exactly once, including cached denials that several cores return
+// concurrently.
 func TestRepeatedRefusalsAreCounted(t *testing.T) {
 	n := quietNode(t, 100, "1/d", 10)
 	callers := 4

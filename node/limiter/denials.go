@@ -5,8 +5,9 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 )
 
-// LogDenials adds the result of a take or a reservation to the denial log: one denial if it was denied, and one for each limit in shadow mode
-// that would have denied it. Only the node that responds calls it, once. It is for use within this module.
+// LogDenials adds the result of a take or a reservation to the denial log: one denial if it was
+// denied, and one for each limit in shadow mode that would have denied it. Only the node that
+// responds calls it, once. It is for use within this module.
 func LogDenials(n *Limiter, asks []Ask, request func(ask int) denials.Request) {
 	tightest := Tightest(asks)
 	for i := range asks {

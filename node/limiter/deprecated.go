@@ -6,10 +6,11 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// The functions in this file remain because they were part of a release. They take bucket keys, which they do not normalize. No front end uses them.
+// The functions in this file remain because they were part of a release. They take bucket keys,
+// which they do not normalize. No front end uses them.
 
-// Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the bucket key for a limit. The error is ErrUnknownLimit, an
-// *api.Refusal, or an error from keyOf.
+// Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the bucket
+// key for a limit. The error is ErrUnknownLimit, an *api.Refusal, or an error from keyOf.
 //
 // Deprecated: Use node.Node.Decide.
 func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
@@ -38,7 +39,8 @@ func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, err
 	return asks, nil
 }
 
-// TakeFrom takes tokens from a bucket. The caller sets d.Limit and d.Cost, and TakeFrom writes the decision to d.
+// TakeFrom takes tokens from a bucket. The caller sets d.Limit and d.Cost, and TakeFrom writes the
+// decision to d.
 //
 // Deprecated: Use Take.
 func (n *Limiter) TakeFrom(d *Decision, bucket string) {
@@ -63,8 +65,9 @@ func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
 	return ok
 }
 
-// Screen sets Blocked and Exempt from the bucket's key alone. It therefore cannot recognize an address that was hashed because the key was long, or
-// the customer of a composite key with too few parts.
+// Screen sets Blocked and Exempt from the bucket's key alone. It therefore cannot recognize an
+// address that was hashed because the key was long, or the customer of a composite key with too few
+// parts.
 //
 // Deprecated: Use node.Node.Decide, or AskOne, whose result is screened.
 func (a *Ask) Screen() {
@@ -85,7 +88,8 @@ func (a *Ask) Resize(size limit.Size) error {
 	return err
 }
 
-// Impossible returns an error for a blocked customer, or for a cost that one of the limits could never allow.
+// Impossible returns an error for a blocked customer, or for a cost that one of the limits could
+// never allow.
 //
 // Deprecated: Use node.Node.Decide, whose result has the reason for a denial.
 func Impossible(asks []Ask) error {
@@ -101,8 +105,9 @@ func Impossible(asks []Ask) error {
 	return nil
 }
 
-// ChargeTogether charges all asks, or none if it returns an error. The asks may predate a reload, because they were made before the work that is
-// being charged, so it looks up their limits again by name.
+// ChargeTogether charges all asks, or none if it returns an error. The asks may predate a reload,
+// because they were made before the work that is being charged, so it looks up their limits again
+// by name.
 //
 // Deprecated: Use Charge for each limit.
 func (n *Limiter) ChargeTogether(asks []Ask) error {
@@ -120,8 +125,8 @@ func (n *Limiter) ChargeTogether(asks []Ask) error {
 	return nil
 }
 
-// CreditTo is like Credit, but reads the limit and the amount from d, and writes the result to d. If a strict limit has no coordinator, d.Allowed is
-// false.
+// CreditTo is like Credit, but reads the limit and the amount from d, and writes the result to d.
+// If a strict limit has no coordinator, d.Allowed is false.
 //
 // Deprecated: Use Credit.
 func (n *Limiter) CreditTo(d *Decision, key string) {
@@ -131,7 +136,8 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 	d.Allowed = err == nil
 }
 
-// Settled is the name that CaughtUp had in an earlier release. It has nothing to do with settling reservations.
+// Settled is the name that CaughtUp had in an earlier release. It has nothing to do with settling
+// reservations.
 //
 // Deprecated: Use CaughtUp.
 func (n *Limiter) Settled() bool { return n.CaughtUp() }

@@ -12,18 +12,22 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// This file has the methods for Go programs that embed a node, which node.Node promotes. Each takes one limit name and one key. Like
-// node/internal/decision, which serves the other front ends, they validate the key with package key, and apply the customer's plan, block and
-// exemption with Ask.Prepare.
+// This file has the methods for Go programs that embed a node, which node.Node promotes. Each takes
+// one limit name and one key. Like node/internal/decision, which serves the other front ends, they
+// validate the key with package key, and apply the customer's plan, block and exemption with
+// Ask.Prepare.
 
-// Take takes cost whole tokens from the named limit's bucket for a key, which is given as text. If the bucket has too few tokens, Take returns a nil
-// error and a Decision that is not Allowed and says how long to wait. Unless the limit is strict, Take does no I/O. On the fast path, it does not
-// allocate for a key that already has a bucket.
+// Take takes cost whole tokens from the named limit's bucket for a key, which is given as text. If
+// the bucket has too few tokens, Take returns a nil error and a Decision that is not Allowed and
+// says how long to wait. Unless the limit is strict, Take does no I/O. On the fast path, it does
+// not allocate for a key that already has a bucket.
 //
-// The error wraps ErrUnknownLimit or is an *api.Refusal. The refusal's Reason is set for a blocked customer and for a cost above the capacity. Those
-// two errors are denials, and a caller must not fail open on them.
+// The error wraps ErrUnknownLimit or is an *api.Refusal. The refusal's Reason is set for a blocked
+// customer and for a cost above the capacity. Those two errors are denials, and a caller must not
+// fail open on them.
 //
-// The parts of a composite key are joined by |. If a key has the wrong number of parts, blocks and exemptions are checked against its first part.
+// The parts of a composite key are joined by |. If a key has the wrong number of parts, blocks and
+// exemptions are checked against its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 	n.start.WaitToRead()     // TryTake and Draw record the use
 	set := n.store.InForce() // avoids a call, as Limiter.InForce is not inlined
@@ -40,8 +44,8 @@ func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 	return d, nil
 }
 
-// takeSlowly handles the calls of Take that the fast path cannot, such as those with invalid arguments, a key that needs normalization, or a limit
-// that needs the full decision.
+// takeSlowly handles the calls of Take that the fast path cannot, such as those with invalid
+// arguments, a key that needs normalization, or a limit that needs the full decision.
 func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) (Decision, error) {
 	if n.cfg.Decide != nil {
 		return n.cfg.Decide(name, text, cost)
@@ -62,7 +66,8 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 			a.Exempt = true
 		}
 		asks := [1]Ask{a}
-		// A take from a strict limit is decided locally if the customer is unlimited. The leader then has to be told of the usage.
+		// A take from a strict limit is decided locally if the customer is unlimited. The leader
+		// then has to be told of the usage.
 		if n.Draw(asks[:]) && a.Limit.Strict && !a.Exempt && !NeedsCoordinator(asks[:]) {
 			n.Share(asks[:], nil)
 		}
@@ -81,8 +86,9 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 	return err
 }
 
-// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. It returns the same errors as Take. If the error is a denial (a
-// blocked customer or a cost above the capacity), the Ask is valid too.
+// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. It returns the
+// same errors as Take. If the error is a denial (a blocked customer or a cost above the capacity),
+// the Ask is valid too.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	n.start.Wait()
 	a, k, err := n.newAsk(n.InForce(), name, text, cost)
@@ -95,8 +101,9 @@ func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	return a, a.refusal(&k)
 }
 
-// askBucket is like AskOne, for operations such as Look, Charge and Credit. These need a bucket, so it rejects a concurrency limit. They also apply
-// to blocked customers and to amounts above the capacity, so it clears Blocked and TooLarge.
+// askBucket is like AskOne, for operations such as Look, Charge and Credit. These need a bucket, so
+// it rejects a concurrency limit. They also apply to blocked customers and to amounts above the
+// capacity, so it clears Blocked and TooLarge.
 func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	n.start.WaitToRead()
 	a, k, err := n.newAsk(n.InForce(), name, text, cost)
@@ -112,8 +119,8 @@ func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	return a, nil
 }
 
-// newAsk validates the arguments of a Go call, and returns the Ask and the parsed key. If the name and the cost are valid, a.Limit is set even if
-// there is an error.
+// newAsk validates the arguments of a Go call, and returns the Ask and the parsed key. If the name
+// and the cost are valid, a.Limit is set even if there is an error.
 func (n *Limiter) newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
 	l := set.Find(name)
 	switch {
@@ -139,8 +146,8 @@ func (n *Limiter) newAsk(set *limit.InForce, name, text string, cost int64) (a A
 	return a, k, nil
 }
 
-// refusal returns an error for the two denials that the Go API reports as errors: a blocked customer, and a cost above the capacity. Otherwise it
-// returns nil.
+// refusal returns an error for the two denials that the Go API reports as errors: a blocked
+// customer, and a cost above the capacity. Otherwise it returns nil.
 func (a *Ask) refusal(k *key.Key) error {
 	switch {
 	case a.Blocked:
@@ -156,8 +163,8 @@ func errNeedsReserve(name string) error {
 	return api.Refuse("%s is a concurrency limit; acquire it with Reserve and release it with Settle", name)
 }
 
-// notOne returns the error for a name that is not that of a single limit. group holds the limits of the group with that name, or is nil if the name
-// is unknown.
+// notOne returns the error for a name that is not that of a single limit. group holds the limits of
+// the group with that name, or is nil if the name is unknown.
 func (n *Limiter) notOne(name string, group []*Limit) error {
 	if group != nil {
 		names := make([]string, len(group))
@@ -174,8 +181,8 @@ func unknown(name string) error {
 	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, api.Redact(name))
 }
 
-// skipsShadow reports whether a request that newAsk rejected with err must be let through, because its limit is in shadow mode. It sets a.Exempt to
-// the result.
+// skipsShadow reports whether a request that newAsk rejected with err must be let through, because
+// its limit is in shadow mode. It sets a.Exempt to the result.
 func skipsShadow(a *Ask, err error) bool {
 	a.Exempt = err != nil && a.Limit != nil && a.Limit.Shadow
 	return a.Exempt

@@ -39,7 +39,8 @@ func TestALimitThatIsMissingForAWhileKeepsItsCounts(t *testing.T) {
 	wantLevel(t, n, "alice", 70)
 }
 
-// A node that restarts without a limit still loads and stores the limit's buckets, so their usage counts when the limit is restored.
+// A node that restarts without a limit still loads and stores the limit's buckets, so their usage
+// counts when the limit is restored.
 func TestARestartWithoutALimitKeepsItsCounts(t *testing.T) {
 	first, second, third := quietNode(t, 100, "1/h", 1000), quietNode(t, 100, "1/h", 1000), quietNode(t, 100, "1/h", 1000)
 	first.Take("bench", "alice", 30)

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// erasable returns a node with a daily quota of 1000 for each org, whose refill clock reads the given number of seconds.
+// erasable returns a node with a daily quota of 1000 for each org, whose refill clock reads the
+// given number of seconds.
 func erasable(t *testing.T, second int) *quotas {
 	n := newQuotas(t, crdt.Quorum)
 	n.registry.Customers = plan.New(plan.Config{Now: n.Now, Local: n.refill.Local.Load, Logger: slog.New(slog.DiscardHandler)})
@@ -26,7 +27,8 @@ func (q *quotas) setSecond(second int) {
 	q.refill.Shown[crdt.Quorum].Store(int64(second) * int64(time.Second))
 }
 
-// hearErasure delivers a tombstone that erases org=acme at second 10 of the refill clock, without purging any buckets.
+// hearErasure delivers a tombstone that erases org=acme at second 10 of the refill clock, without
+// purging any buckets.
 func (q *quotas) hearErasure() {
 	q.registry.Customers.Erase("org", []string{"acme"}, crdt.StampAt(q.wall.Add(-time.Minute)), crdt.Readings{crdt.Quorum: crdt.Instant(10 * time.Second)})
 }
@@ -53,8 +55,8 @@ func TestUseBetweenTombstoneAndPurgeStartsAfresh(t *testing.T) {
 	}
 }
 
-// copiesOf returns one function for each way in which a bucket can reach another node. Each uses a separate source node, because packing may change
-// the bucket.
+// copiesOf returns one function for each way in which a bucket can reach another node. Each uses a
+// separate source node, because packing may change the bucket.
 func copiesOf(t *testing.T, node func() *quotas) []func(to *quotas) {
 	stored, journaling, peer := packAll(t, node().Buckets()), node(), node()
 	journaled := journaling.Batch(journaling.Find("tokens"), "acme")

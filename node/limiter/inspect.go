@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// SlotInfo describes what one writer, which is a node between two of its restarts, has taken from and credited to a bucket.
+// SlotInfo describes what one writer, which is a node between two of its restarts, has taken from
+// and credited to a bucket.
 type SlotInfo struct {
 	Node, Writer    string
 	Taken, Credited crdt.Milli
@@ -28,7 +29,8 @@ type Bucket struct {
 	LockoutStep int           // position of the last lockout in the limit's list, from 1; 0 if none is remembered
 }
 
-// Look returns the state of a key's bucket without taking any tokens. An unknown key is reported as a full bucket.
+// Look returns the state of a key's bucket without taking any tokens. An unknown key is reported as
+// a full bucket.
 func (n *Limiter) Look(limit, key string) (Bucket, error) {
 	a, err := n.askBucket(limit, key, 1)
 	if err != nil {
@@ -56,8 +58,9 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: lockedFor, LockoutStep: step}
 }
 
-// Predict returns the decision that a take of one token would get from b, a bucket that was just read. It takes no tokens, updates no counters, and
-// starts no lockout. The result's RetryAfter has no random part. It is for use within this module.
+// Predict returns the decision that a take of one token would get from b, a bucket that was just
+// read. It takes no tokens, updates no counters, and starts no lockout. The result's RetryAfter has
+// no random part. It is for use within this module.
 func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	l := b.Limit
 	a := Ask{Key: key, Decision: Decision{Limit: l, Cost: 1, Level: b.Level, Blocked: l.Blocked(key) != nil}}
@@ -89,7 +92,8 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	return a
 }
 
-// slotInfo describes the slots that hold tokens. It resolves each writer to a node name from the gossip view, or to "?" if the node is unknown.
+// slotInfo describes the slots that hold tokens. It resolves each writer to a node name from the
+// gossip view, or to "?" if the node is unknown.
 func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 	infos := make([]SlotInfo, 0, len(slots))
 	for _, s := range slots {

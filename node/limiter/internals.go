@@ -18,7 +18,8 @@ func init() {
 	private.CollectionOf = func(b any) *store.Collection { return &b.(*Buckets).collection }
 }
 
-// internals implements private.Limiter. It holds only a pointer, so that converting it to an interface does not allocate.
+// internals implements private.Limiter. It holds only a pointer, so that converting it to an
+// interface does not allocate.
 type internals struct{ *Limiter }
 
 func (n internals) Store() *store.Store               { return n.store }

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// BucketKeys returns the keys that have a bucket in the limit's window, without overflow buckets. The parameter most limits their number. The
-// parameter from is a cursor: 0 to start, or the result next of an earlier call. That result is 0 after the last key. A bucket that exists during the
+// BucketKeys returns the keys that have a bucket in the limit's window, without overflow buckets.
+// The parameter most limits their number. The parameter from is a cursor: 0 to start, or the result
+// next of an earlier call. That result is 0 after the last key. A bucket that exists during the
 // whole listing is returned exactly once, because it keeps its position in the table.
 func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, next uint32) {
 	next = n.store.Keys(l, from, func(key string) bool {
@@ -37,8 +38,8 @@ func (n *Limiter) IdleGrantees(l *Limit) []string {
 	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool { return n.has(l, key) })
 }
 
-// IdleLockouts returns the keys that have a lockout record for l, but no bucket in l itself. It is a function because node.Node would promote a
-// method into its public API.
+// IdleLockouts returns the keys that have a lockout record for l, but no bucket in l itself. It is
+// a function because node.Node would promote a method into its public API.
 func IdleLockouts(n *Limiter, l *Limit) []string {
 	if l.Locks == nil || !l.IsPresent() {
 		return nil
@@ -47,8 +48,8 @@ func IdleLockouts(n *Limiter, l *Limit) []string {
 	return slices.DeleteFunc(keys, func(key string) bool { return n.has(l, key) })
 }
 
-// anyWindow reports whether match returns true for the current or previous window of any limit that is keyed by the given key name alone, such as
-// org.
+// anyWindow reports whether match returns true for the current or previous window of any limit that
+// is keyed by the given key name alone, such as org.
 func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	return slices.ContainsFunc(n.store.InForce().All, func(l *Limit) bool {
 		if len(l.Keys) != 1 || !strings.EqualFold(l.Keys[0], key) {
@@ -58,14 +59,15 @@ func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	})
 }
 
-// HasBucket reports whether a customer has a bucket in the current or previous window of any limit that is keyed by the given key name alone, such as
-// org. The value must be normalized, as it is in responses.
+// HasBucket reports whether a customer has a bucket in the current or previous window of any limit
+// that is keyed by the given key name alone, such as org. The value must be normalized, as it is in
+// responses.
 func (n *Limiter) HasBucket(key, value string) bool {
 	return n.anyWindow(key, func(l *Limit) bool { return n.has(l, value) })
 }
 
-// KnowsCustomer is like HasBucket, but is also true for a customer that has or had an account, or that has a top-up in one of the limits that
-// HasBucket checks.
+// KnowsCustomer is like HasBucket, but is also true for a customer that has or had an account, or
+// that has a top-up in one of the limits that HasBucket checks.
 func (n *Limiter) KnowsCustomer(key, value string) bool {
 	customers := n.registry.Customers
 	if found := n.HasBucket(key, value); found || customers == nil {

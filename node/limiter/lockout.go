@@ -10,8 +10,10 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// lockout returns how long a key is still locked out of a limit, and the position of its last lockout in the limit's list of durations, counted from
-// 1. step is 0 if no lockout is remembered, or if the limit has only one duration. It withdraws a void lockout.
+// lockout returns how long a key is still locked out of a limit, and the position of its last
+// lockout in the limit's list of durations, counted from
+//  1. step is 0 if no lockout is remembered, or if the limit has only one duration. It withdraws a
+//     void lockout.
 func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	if l.Locks == nil || l.Shadow || l.Unlimited {
 		return 0, 0
@@ -28,8 +30,9 @@ func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	return lockoutLeft(&b), min(step, 1+len(l.LockoutMore))
 }
 
-// lockoutLeft returns the remaining time of the lockout in bucket b. It treats the last two ticks of the refill clock as already over, so that a
-// client that has waited as long as Retry-After says is not denied by a clock that has yet to tick.
+// lockoutLeft returns the remaining time of the lockout in bucket b. It treats the last two ticks
+// of the refill clock as already over, so that a client that has waited as long as Retry-After says
+// is not denied by a clock that has yet to tick.
 func lockoutLeft(b *store.Handle) time.Duration {
 	if left := b.LockedFor(&b.Limit.Definition, b.Limit.Reading()); left > limit.TwoTicks {
 		return left
@@ -37,24 +40,28 @@ func lockoutLeft(b *store.Handle) time.Duration {
 	return 0
 }
 
-// A node that lacks data locks keys out as usual, because a store can be down for days. But unless a key has a larger allowance than the limit's
-// default, its plan may be among the missing data, and the lockout is provisional. It is void if a larger allowance arrives that is older than the
+// A node that lacks data locks keys out as usual, because a store can be down for days. But unless
+// a key has a larger allowance than the limit's default, its plan may be among the missing data,
+// and the lockout is provisional. It is void if a larger allowance arrives that is older than the
 // lockout. A newer one has no effect, as on any other lockout.
 
-// isVoid reports whether the lockout in bucket b would have been prevented by a plan, override or top-up that was missing when it began.
+// isVoid reports whether the lockout in bucket b would have been prevented by a plan, override or
+// top-up that was missing when it began.
 func isVoid(l *Limit, b *store.Handle) bool {
 	began := crdt.ProvisionalSince(b.Bucket)
 	return began != 0 && !l.Sized() && exceedsDefault(limit.AsOf(l, b.Key(), began))
 }
 
-// exceedsDefault reports whether a variant of a limit has a higher capacity or rate than the default one.
+// exceedsDefault reports whether a variant of a limit has a higher capacity or rate than the
+// default one.
 func exceedsDefault(own *Limit) bool {
 	usual := own.Default()
 	return own.Capacity > usual.Capacity || own.Rate.Above(usual.Rate)
 }
 
-// withdrawIfVoid ends a void lockout, together with its retry time and its step, and reports whether it did. Ignoring the lockout would not do: it
-// would apply again once the plan is assigned anew, because an account keeps only the time of the last assignment.
+// withdrawIfVoid ends a void lockout, together with its retry time and its step, and reports
+// whether it did. Ignoring the lockout would not do: it would apply again once the plan is assigned
+// anew, because an account keeps only the time of the last assignment.
 func withdrawIfVoid(l *Limit, b *store.Handle) bool {
 	if !isVoid(l, b) {
 		return false
@@ -69,11 +76,12 @@ func withdrawIfVoid(l *Limit, b *store.Handle) bool {
 	return true
 }
 
-// A lockout must not deny a client that returns when Retry-After says. So a lockout's bucket also records the latest retry time that was announced.
-// Until that time, denials start no new lockout, unless a request has been allowed in between.
+// A lockout must not deny a client that returns when Retry-After says. So a lockout's bucket also
+// records the latest retry time that was announced. Until that time, denials start no new lockout,
+// unless a request has been allowed in between.
 //
-// The alternative, locking the key until the tokens are available, was rejected: one request that is too large for the rest of a monthly quota would
-// lock out all smaller requests for the month.
+// The alternative, locking the key until the tokens are available, was rejected: one request that
+// is too large for the rest of a monthly quota would lock out all smaller requests for the month.
 
 // retrySlack covers the rounding of Retry-After to whole seconds.
 const retrySlack = time.Second
@@ -87,8 +95,8 @@ func (a *Ask) locks() bool {
 	return !a.Report && a.usesBucket() && !a.Shared && a.hasBucket
 }
 
-// isExhausted reports whether an ask was denied because the key has used up its tokens. It is false if the tokens exist but a partition withholds
-// them.
+// isExhausted reports whether an ask was denied because the key has used up its tokens. It is false
+// if the tokens exist but a partition withholds them.
 func (a *Ask) isExhausted() bool { return !a.Allowed && a.want() > a.Level+a.Limit.Withheld }
 
 // waitForLockout extends an ask's waits to the end of its lockout, and reports its level as 0.
@@ -101,7 +109,8 @@ func (a *Ask) waitForLockout() {
 	a.ResetAfter = max(a.ResetAfter, a.LockedFor)
 }
 
-// updateLockouts records the final outcome of a request in the lockouts of its limits. Only a denial as rate_limited starts one.
+// updateLockouts records the final outcome of a request in the lockouts of its limits. Only a
+// denial as rate_limited starts one.
 func (n *Limiter) updateLockouts(asks []Ask, allowed bool) {
 	if allowed {
 		for i := range asks {
@@ -124,8 +133,9 @@ func (n *Limiter) updateLockouts(asks []Ask, allowed bool) {
 	if wait == api.Never {
 		return
 	}
-	// Record the retry time even in limits that did not deny the request, so that the retry cannot start a lockout there either. Skip limits whose
-	// bucket is full, because such a bucket cannot become exhausted until some request has been allowed.
+	// Record the retry time even in limits that did not deny the request, so that the retry cannot
+	// start a lockout there either. Skip limits whose bucket is full, because such a bucket cannot
+	// become exhausted until some request has been allowed.
 	for i := range asks {
 		if a := &asks[i]; a.locks() && (!a.Allowed || a.Level+a.Limit.Withheld < a.Limit.Effective()) {
 			n.noteRetry(a, wait)
@@ -143,8 +153,8 @@ func longestWait(asks []Ask) (wait time.Duration) {
 	return wait
 }
 
-// startLockout locks out the key of an ask, unless a client is still waiting for a retry time that it was given earlier. wait is how long the request
-// would have to wait without a lockout.
+// startLockout locks out the key of an ask, unless a client is still waiting for a retry time that
+// it was given earlier. wait is how long the request would have to wait without a lockout.
 func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	if n.start.IsLoading() { // the customer's plan may not have arrived
 		return
@@ -174,7 +184,8 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	a.waitForLockout()
 }
 
-// nextLockout returns the length of the lockout that startLockout would start in the lockout bucket b at reading r, or 0.
+// nextLockout returns the length of the lockout that startLockout would start in the lockout bucket
+// b at reading r, or 0.
 func nextLockout(l *Limit, b *crdt.Bucket, r crdt.Instant, wait time.Duration) time.Duration {
 	retry, waiting := b.Retry()
 	promised := time.Duration(retry - r) // until the announced retry time; negative if it has passed
@@ -183,8 +194,9 @@ func nextLockout(l *Limit, b *crdt.Bucket, r crdt.Instant, wait time.Duration) t
 	}
 	steps, _ := b.Steps(r)
 	length := l.LockoutAfter(steps)
-	// A large request may have been told to retry when the quota's next window starts. Small requests can still exhaust the quota meanwhile, and
-	// the lockout that they cause must end by that retry time.
+	// A large request may have been told to retry when the quota's next window starts. Small
+	// requests can still exhaust the quota meanwhile, and the lockout that they cause must end by
+	// that retry time.
 	shorterThanWindow := l.Quota().Window != crdt.NoWindow && length < l.Period()
 	waitWasPromised := promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack
 	if shorterThanWindow && waitWasPromised {
@@ -193,8 +205,9 @@ func nextLockout(l *Limit, b *crdt.Bucket, r crdt.Instant, wait time.Duration) t
 	return length
 }
 
-// noteRetry records that a client was told to retry the ask's key after wait. It ignores a retry time within two ticks of the recorded one, because
-// repeated denials differ by that much, and the change is not worth sending to peers.
+// noteRetry records that a client was told to retry the ask's key after wait. It ignores a retry
+// time within two ticks of the recorded one, because repeated denials differ by that much, and the
+// change is not worth sending to peers.
 func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
 	if n.start.IsLoading() { // a wrong retry time would prevent lockouts after the load
 		return

@@ -24,7 +24,8 @@ func lengthOf(t *testing.T, text string) crdt.Window {
 	return w
 }
 
-// The test starts at noon on 31 December. The current 5-hour window began at 11:00, and the month that starts on the 17th lasts into January.
+// The test starts at noon on 31 December. The current 5-hour window began at 11:00, and the month
+// that starts on the 17th lasts into January.
 func TestQuotasOfOwnWindows(t *testing.T) {
 	for _, c := range []struct {
 		window crdt.Window
@@ -42,8 +43,9 @@ func TestQuotasOfOwnWindows(t *testing.T) {
 	}
 }
 
-// A node of the first release does not support user-defined windows. It must neither merge nor refill their buckets, and must not ask its peers to
-// resend them, because it would keep asking forever.
+// A node of the first release does not support user-defined windows. It must neither merge nor
+// refill their buckets, and must not ask its peers to resend them, because it would keep asking
+// forever.
 func TestAnOwnWindowBesideAnOlderNode(t *testing.T) {
 	for _, w := range []crdt.Window{lengthOf(t, "5h"), crdt.MonthFrom(17)} {
 		q, older := newQuotas(t, crdt.Quorum), newQuotas(t, crdt.Quorum)

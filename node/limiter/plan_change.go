@@ -13,11 +13,13 @@ import (
 // Customer identifies a customer by a key name, such as org, and the key's normalized value.
 type Customer struct{ Key, Value string }
 
-// Replan calls the function change, which gives customers other plans or overrides, and adjusts their token buckets to the new capacity and rate. The
-// refill up to now counts at the old rate, and usage above a reduced capacity is forgiven.
+// Replan calls the function change, which gives customers other plans or overrides, and adjusts
+// their token buckets to the new capacity and rate. The refill up to now counts at the old rate,
+// and usage above a reduced capacity is forgiven.
 //
-// Only this node makes the adjustment, and only once. Other nodes receive the adjusted buckets through gossip, or through the returned batches of at
-// most max bytes each. The result changed holds the keys of the adjusted buckets.
+// Only this node makes the adjustment, and only once. Other nodes receive the adjusted buckets
+// through gossip, or through the returned batches of at most max bytes each. The result changed
+// holds the keys of the adjusted buckets.
 func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, changed map[string]bool, err error) {
 	limits, lockoutOwners := n.plannedLimits()
 	before := map[bucketName]*Limit{}
@@ -50,8 +52,8 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 	return n.pack(max, adapted...), changed, nil
 }
 
-// plannedLimits returns the token bucket limits and the hidden lockout limits, and the configured limit of each hidden one by its series. It omits
-// caller-sized limits, which plans do not affect.
+// plannedLimits returns the token bucket limits and the hidden lockout limits, and the configured
+// limit of each hidden one by its series. It omits caller-sized limits, which plans do not affect.
 func (n *Limiter) plannedLimits() (limits []*Limit, lockoutOwners map[uint32]*Limit) {
 	lockoutOwners = map[uint32]*Limit{}
 	for _, l := range n.store.InForce().All {
@@ -69,8 +71,8 @@ func (n *Limiter) plannedLimits() (limits []*Limit, lockoutOwners map[uint32]*Li
 	return limits, lockoutOwners
 }
 
-// eachBucketOf calls visit for each bucket that the given customers have in limits. Finding the buckets of a composite key requires a scan of the
-// whole table.
+// eachBucketOf calls visit for each bucket that the given customers have in limits. Finding the
+// buckets of a composite key requires a scan of the whole table.
 func (n *Limiter) eachBucketOf(limits []*Limit, customers []Customer, visit func(*store.Handle)) {
 	searched := map[uint32]bool{}
 	for _, l := range limits {
@@ -117,7 +119,8 @@ func (n *Limiter) eachBucketOf(limits []*Limit, customers []Customer, visit func
 	})
 }
 
-// Batch encodes a key's bucket in the format that Buckets.Load reads. It returns nil if the key has no bucket.
+// Batch encodes a key's bucket in the format that Buckets.Load reads. It returns nil if the key has
+// no bucket.
 func (n *Limiter) Batch(l *Limit, key string) [][]byte {
 	return n.pack(math.MaxInt32, bucketOf{l, key})
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// withPlans returns a node with a limit for each user of an organization, a quota for the organization, and plans for both.
+// withPlans returns a node with a limit for each user of an organization, a quota for the
+// organization, and plans for both.
 func withPlans(t testing.TB) *quotas {
 	t.Helper()
 	n := newQuotas(t, crdt.Quorum)
@@ -54,8 +55,9 @@ func wantTake(t testing.TB, n *quotas, limit, key string, cost, capacity, left i
 	}
 }
 
-// If a key for [org, user] has no separator, it is checked for a block as if it named the organization. Its bucket does not get the organization's
-// plan, because an Envoy descriptor could use the same bucket for a user whose ID equals the organization's.
+// If a key for [org, user] has no separator, it is checked for a block as if it named the
+// organization. Its bucket does not get the organization's plan, because an Envoy descriptor could
+// use the same bucket for a user whose ID equals the organization's.
 func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "42", "scale", "")
@@ -70,8 +72,8 @@ func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	}
 }
 
-// Check returns the same errors as Take. Neither returns one for an empty prepaid balance, which is an ordinary denial, or for an exempt address,
-// which has no capacity to exceed.
+// Check returns the same errors as Take. Neither returns one for an empty prepaid balance, which is
+// an ordinary denial, or for an exempt address, which has no capacity to exceed.
 func TestCheckAgreesWithTake(t *testing.T) {
 	prepaid := crdt.Definition{Name: "prepaid", Window: crdt.Lifetime, MaxBuckets: 100}
 	office := crdt.Definition{Name: "office", Key: "ip", Capacity: crdt.Token, Window: crdt.Day, MaxBuckets: 100}
@@ -90,8 +92,8 @@ func TestCheckAgreesWithTake(t *testing.T) {
 	}
 }
 
-// A new plan applies from the next take on, and keeps the usage. For the key [org, user], the user's plan takes precedence if it configures the
-// limit.
+// A new plan applies from the next take on, and keeps the usage. For the key [org, user], the
+// user's plan takes precedence if it configures the limit.
 func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
 	n := withPlans(t)
 	wantTake(t, n, "requests", "acme|ann", 50, 60, 10)
@@ -109,7 +111,8 @@ func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
 	wantTake(t, n, "requests", key, 1, 600, 599)
 }
 
-// A customer that has used more than its new, smaller plan allows has an empty token bucket, but no debt. A quota keeps its full usage.
+// A customer that has used more than its new, smaller plan allows has an empty token bucket, but no
+// debt. A quota keeps its full usage.
 func TestASmallerPlanMakesNoDebt(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")
@@ -124,7 +127,8 @@ func TestASmallerPlanMakesNoDebt(t *testing.T) {
 	}
 }
 
-// A block applies to a limit in shadow mode, and to a new key when the limit has no room for its bucket.
+// A block applies to a limit in shadow mode, and to a new key when the limit has no room for its
+// bucket.
 func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
 	for name, d := range map[string]crdt.Definition{"shadow": {Shadow: true, MaxBuckets: 100}, "full": {MaxBuckets: 1}} {
 		n := withPlans(t)
@@ -145,7 +149,8 @@ func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
 	}
 }
 
-// A blocked customer is denied by every limit whose key includes that customer. Charges are still counted.
+// A blocked customer is denied by every limit whose key includes that customer. Charges are still
+// counted.
 func TestABlockedCustomerTakesNothing(t *testing.T) {
 	n := withPlans(t)
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 59)
@@ -210,7 +215,8 @@ func TestANewRateOfAPlanDoesNotPayForTheTimeBefore(t *testing.T) {
 	wantTake(t, n, "requests", "acme|ann", 1, 600, 9)
 }
 
-// A top-up can be spent in the current window, even if it precedes the key's first take. A token bucket accepts no top-ups.
+// A top-up can be spent in the current window, even if it precedes the key's first take. A token
+// bucket accepts no top-ups.
 func TestATopUpMayBeUsed(t *testing.T) {
 	n := withPlans(t)
 	if err := n.TopUp(n.Find("tokens"), "acme", 50); err != nil {
@@ -254,8 +260,8 @@ func TestATakeWithPlansAllocatesNothing(t *testing.T) {
 	}
 }
 
-// In a full limit, making room for one key of a request may evict the new, still unused bucket of another key. A customer with a plan must still get
-// its own bucket, and not an overflow bucket.
+// In a full limit, making room for one key of a request may evict the new, still unused bucket of
+// another key. A customer with a plan must still get its own bucket, and not an overflow bucket.
 func TestACustomerWithAPlanKeepsItsBucketInACrowdedRequest(t *testing.T) {
 	n := withPlans(t)
 	l := n.Find("tokens")

@@ -19,8 +19,9 @@ func keyedNode(t testing.TB, key string) *Limiter {
 	return n
 }
 
-// Older versions stored some buckets under the caller's raw key, such as a whole IPv6 address or an API key. Their usage counts once under the
-// normalized key, however many nodes load them, and the API key is not stored again.
+// Older versions stored some buckets under the caller's raw key, such as a whole IPv6 address or an
+// API key. Their usage counts once under the normalized key, however many nodes load them, and the
+// API key is not stored again.
 func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 	for _, c := range []struct {
 		key, now string
@@ -59,7 +60,8 @@ func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 	}
 }
 
-// A peer of an older version uses unhashed API keys as bucket keys. Such buckets are not merged, because this node would then store the secret.
+// A peer of an older version uses unhashed API keys as bucket keys. Such buckets are not merged,
+// because this node would then store the secret.
 func TestAPeersAPIKeysAreNotTakenIn(t *testing.T) {
 	older, n := keyedNode(t, ""), keyedNode(t, "header=X-API-Key,hash")
 	older.Take("bench", "sk-123", 30)

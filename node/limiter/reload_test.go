@@ -48,7 +48,8 @@ var otherConfigs = map[string]string{
 	"with amounts": `limits: [{name: a, key: org, capacity: 7, window: year, counts: words}]`,
 }
 
-// A request is answered as if it had come before a reload, or after it. The test reloads after each read of the set of limits in turn.
+// A request is answered as if it had come before a reload, or after it. The test reloads after each
+// read of the set of limits in turn.
 func TestRequestSeesOneSetOfLimits(t *testing.T) {
 	seeds.SkipSlow(t)
 	requests := map[string]func(*server) string{
@@ -141,7 +142,8 @@ func checkAcrossReload(t *testing.T, change string, request func(*server) string
 	}
 }
 
-// A client that sends its body slowly must not hold on to limits that have been replaced, or to a window that has ended.
+// A client that sends its body slowly must not hold on to limits that have been replaced, or to a
+// window that has ended.
 func TestLimitsAreReadAfterTheBody(t *testing.T) {
 	s := newServer(t, limitsOf(t, usualConfig))
 	r, w := httptest.NewRequest("POST", "/v1/take/a", nil), httptest.NewRecorder()
@@ -183,7 +185,8 @@ func limitsOf(t *testing.T, text string) []crdt.Definition {
 	return c.Limits
 }
 
-// server holds the front ends of a node whose clock is frozen. No background work reads its limits, so every read belongs to a request.
+// server holds the front ends of a node whose clock is frozen. No background work reads its limits,
+// so every read belongs to a request.
 type server struct {
 	*limiter.Limiter
 	t   *testing.T

@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// ResetKey clears a key's usage of a limit, its lockout and its count of earlier lockouts. Top-ups are kept. For a caller-sized limit, it clears the
-// key's buckets of all rates.
+// ResetKey clears a key's usage of a limit, its lockout and its count of earlier lockouts. Top-ups
+// are kept. For a caller-sized limit, it clears the key's buckets of all rates.
 func (n *Limiter) ResetKey(l *Limit, key string) {
 	n.start.Use()
 	n.reset(l, key)
@@ -22,14 +22,17 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 	ResetLockout(n, l, key)
 }
 
-// ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is for use within this module.
+// ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is
+// for use within this module.
 func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true) }
 
-// EndLockouts ends the lockouts of asks, but keeps their usage and their counts of earlier lockouts. Like GiveBack, it returns an error if the
-// coordinator of a strict limit does not confirm the change.
+// EndLockouts ends the lockouts of asks, but keeps their usage and their counts of earlier
+// lockouts. Like GiveBack, it returns an error if the coordinator of a strict limit does not
+// confirm the change.
 //
-// For a strict limit, it calls Share first to fetch the leader's buckets, and again to send back the result. A new kind of Operation would need only
-// one call, but a leader of an older release would not understand it.
+// For a strict limit, it calls Share first to fetch the leader's buckets, and again to send back
+// the result. A new kind of Operation would need only one call, but a leader of an older release
+// would not understand it.
 func (n *Limiter) EndLockouts(asks []Ask) error {
 	n.start.Use()
 	if !n.Share(asks, nil) {
@@ -44,8 +47,9 @@ func (n *Limiter) EndLockouts(asks []Ask) error {
 	return nil
 }
 
-// endLockout ends a key's lockout, if it has one. If forget is true, it also clears the lockout count and the recorded retry time, so that the next
-// lockout has the first duration and can start immediately.
+// endLockout ends a key's lockout, if it has one. If forget is true, it also clears the lockout
+// count and the recorded retry time, so that the next lockout has the first duration and can start
+// immediately.
 func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
 	if l.Locks == nil {
 		return
@@ -62,8 +66,8 @@ func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
 	}
 }
 
-// ratesOf returns the rates at which a key may have buckets in a caller-sized limit. If callers have used more sizes than the limit caches, it has to
-// scan all of the limit's keys.
+// ratesOf returns the rates at which a key may have buckets in a caller-sized limit. If callers
+// have used more sizes than the limit caches, it has to scan all of the limit's keys.
 func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 	if l.KnowsAllRates() {
 		return l.Rates()
@@ -80,8 +84,8 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 // reservedAtMost is longer than any reservation stays open.
 const reservedAtMost = time.Hour + time.Minute
 
-// reset clears a bucket's usage, and records the time of the reset. It records the time even if nothing is used, because an open reservation could
-// otherwise refund usage from after the reset.
+// reset clears a bucket's usage, and records the time of the reset. It records the time even if
+// nothing is used, because an open reservation could otherwise refund usage from after the reset.
 func (n *Limiter) reset(l *Limit, key string) {
 	now := n.ChangeTime().UnixMilli()
 	mode := store.Find
@@ -106,9 +110,10 @@ func (n *Limiter) reset(l *Limit, key string) {
 	}
 }
 
-// EstimateTime returns the timestamp, in Unix milliseconds, for a reservation's estimate that is about to be taken. The timestamp is no earlier than
-// the parameter least, and later than the bucket's last reset. If it is slightly ahead of the clock, it is remembered, so that ChangeTime does not
-// return an earlier time.
+// EstimateTime returns the timestamp, in Unix milliseconds, for a reservation's estimate that is
+// about to be taken. The timestamp is no earlier than the parameter least, and later than the
+// bucket's last reset. If it is slightly ahead of the clock, it is remembered, so that ChangeTime
+// does not return an earlier time.
 func (n *Limiter) EstimateTime(l *Limit, key string, least int64) int64 {
 	at := max(least, n.ResetAt(l, key)+1)
 	now := n.Now().UnixMilli()
@@ -121,8 +126,9 @@ func (n *Limiter) EstimateTime(l *Limit, key string, least int64) int64 {
 	return at
 }
 
-// ChangeTime returns the timestamp for a reset or a config change that happens now. Limiter.Now only advances once per tick, so the result may be
-// slightly later than Now, to ensure that it is not before the EstimateTime of any earlier estimate.
+// ChangeTime returns the timestamp for a reset or a config change that happens now. Limiter.Now
+// only advances once per tick, so the result may be slightly later than Now, to ensure that it is
+// not before the EstimateTime of any earlier estimate.
 func (n *Limiter) ChangeTime() time.Time {
 	now := n.Now()
 	if last := time.UnixMilli(n.lastEstimate.Load()); last.After(now) && last.Sub(now) < time.Second {

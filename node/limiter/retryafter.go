@@ -10,14 +10,16 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// mayWait reports whether the decision needs RetryAfter and ResetAfter to be computed. It does if the level is too low for this request or for
-// another of the same cost, and always for a quota, which reports when its window ends.
+// mayWait reports whether the decision needs RetryAfter and ResetAfter to be computed. It does if
+// the level is too low for this request or for another of the same cost, and always for a quota,
+// which reports when its window ends.
 func (d *Decision) mayWait() bool {
 	return d.Level < d.want() || d.Limit.Quota().Window != crdt.NoWindow
 }
 
-// waitFor sets d.RetryAfter and d.ResetAfter, taking expiring overrides and open reservations into account. The caller must hold no shard's lock,
-// which also keeps the slow divisions out of the critical section.
+// waitFor sets d.RetryAfter and d.ResetAfter, taking expiring overrides and open reservations into
+// account. The caller must hold no shard's lock, which also keeps the slow divisions out of the
+// critical section.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.waitsOf(d, key)
 	if d.Allowed || d.Blocked || d.TooLarge || d.Undecided {
@@ -33,8 +35,8 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 	}
 }
 
-// Waits computes d.RetryAfter and d.ResetAfter from d.Level and the limit's refill rate or window. For a sliding window, the results are upper
-// bounds.
+// Waits computes d.RetryAfter and d.ResetAfter from d.Level and the limit's refill rate or window.
+// For a sliding window, the results are upper bounds.
 func (n *Limiter) Waits(d *Decision) {
 	l := d.Limit
 	switch {
@@ -75,8 +77,8 @@ func (n *Limiter) untilReset(l *Limit) time.Duration {
 	return max(time.Millisecond, n.clock.Until(l.End()))
 }
 
-// untilSteps is like untilReset, for a window shorter than a minute. For a denied take, it adds the windows that are needed to pay off the bucket's
-// debt.
+// untilSteps is like untilReset, for a window shorter than a minute. For a denied take, it adds the
+// windows that are needed to pay off the bucket's debt.
 func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	l := d.Limit
 	wait := n.untilReset(l)
@@ -86,7 +88,8 @@ func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	return n.atLeastLeaseIfStopped(l, wait) + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
 }
 
-// FullAfter returns the time until the bucket is full again. For a quota or a key that is locked out, it returns ResetAfter.
+// FullAfter returns the time until the bucket is full again. For a quota or a key that is locked
+// out, it returns ResetAfter.
 func (d *Decision) FullAfter() time.Duration {
 	switch {
 	case d.Limit.Quota().Window != crdt.NoWindow:
@@ -103,8 +106,8 @@ func (d *Decision) FullAfter() time.Duration {
 	return d.Limit.Rate.Time(max(0, d.Limit.Capacity-d.Level))
 }
 
-// RetryAfter returns the time that a bucket of l needs to refill by m, or 0 if m is not positive. While a partition has stopped the refill, the
-// result is at least Config.Lease.
+// RetryAfter returns the time that a bucket of l needs to refill by m, or 0 if m is not positive.
+// While a partition has stopped the refill, the result is at least Config.Lease.
 func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 	if m <= 0 {
 		return 0
@@ -112,7 +115,8 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 	return n.atLeastLeaseIfStopped(l, l.Rate.Time(m))
 }
 
-// atLeastLeaseIfStopped raises a wait to the lease while a partition has stopped the limit's refill clock.
+// atLeastLeaseIfStopped raises a wait to the lease while a partition has stopped the limit's refill
+// clock.
 func (n *Limiter) atLeastLeaseIfStopped(l *Limit, wait time.Duration) time.Duration {
 	if n.refill.Speeds()[l.Policy] == 0 && !l.Strict {
 		return max(wait, n.cfg.Lease)
@@ -120,8 +124,8 @@ func (n *Limiter) atLeastLeaseIfStopped(l *Limit, wait time.Duration) time.Durat
 	return wait
 }
 
-// untilSettled shortens the waits of a denial if open reservations hold the missing tokens. The request can be retried as soon as enough of those
-// reservations have expired and been refunded.
+// untilSettled shortens the waits of a denial if open reservations hold the missing tokens. The
+// request can be retried as soon as enough of those reservations have expired and been refunded.
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
 	if missing <= 0 || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
@@ -133,7 +137,8 @@ func (n *Limiter) untilSettled(d *Decision, key string) {
 	}
 }
 
-// waitPastOverride corrects the wait of a denial, if the customer's override ends before the wait does. The caller holds no lock.
+// waitPastOverride corrects the wait of a denial, if the customer's override ends before the wait
+// does. The caller holds no lock.
 func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	l := d.Limit
 	end, next := l.AfterOverride(key)
@@ -175,8 +180,9 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	}
 }
 
-// usedAt predicts the usage of a denied request's bucket after the given duration, assuming no further takes. It reads the bucket instead of using
-// d.Level, because d.Level is not read from the bucket when a capacity of 0 denies the request.
+// usedAt predicts the usage of a denied request's bucket after the given duration, assuming no
+// further takes. It reads the bucket instead of using d.Level, because d.Level is not read from the
+// bucket when a capacity of 0 denies the request.
 func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Milli {
 	l := d.Limit
 	switch {
@@ -194,7 +200,8 @@ func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Mill
 	return undone + b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(n.refillTime(l, after)))
 }
 
-// refillTime returns how far a limit's clock advances during the next d. That of a window shorter than a minute advances by whole windows.
+// refillTime returns how far a limit's clock advances during the next d. That of a window shorter
+// than a minute advances by whole windows.
 func (n *Limiter) refillTime(l *Limit, d time.Duration) time.Duration {
 	if !l.Steps() {
 		return d

@@ -48,7 +48,8 @@ func TestEstimatesShortenAWait(t *testing.T) {
 	}
 }
 
-// A client that waits as long as it was told is allowed, even if the node's refill clock has not ticked yet.
+// A client that waits as long as it was told is allowed, even if the node's refill clock has not
+// ticked yet.
 func TestWhoWaitsIsNotRefusedAgain(t *testing.T) {
 	n := quietNode(t, 1, "1", 10)
 	n.Take("bench", "alice", 1)

@@ -11,16 +11,20 @@ import (
 
 // batchCoordinator is a Coordinator that can send several takes at once.
 type batchCoordinator interface {
-	// ForwardTakes is like Forward for several takes, which the leader decides in order. For their non-strict buckets, the leader also takes this
-	// node's usage into account. ForwardTakes reports which takes were decided. One timeout covers all of them, and counts from the parameter began.
+	// ForwardTakes is like Forward for several takes, which the leader decides in order. For their
+	// non-strict buckets, the leader also takes this node's usage into account. ForwardTakes
+	// reports which takes were decided. One timeout covers all of them, and counts from the
+	// parameter began.
 	ForwardTakes(ops []*Operation, began time.Time) (decided []bool)
 }
 
-// DrawEach is like calling Draw for each take in order, and stores in each take's bool whether it was allowed. In total it waits for the coordinator
-// no longer than a single Draw may, and normally for only one round trip. It is for use within this module.
+// DrawEach is like calling Draw for each take in order, and stores in each take's bool whether it
+// was allowed. In total it waits for the coordinator no longer than a single Draw may, and normally
+// for only one round trip. It is for use within this module.
 //
-// Takes that need the coordinator are queued and sent together. An ordinary (non-strict) take may overtake them only if it shares no bucket with
-// them. Otherwise it joins the queue, and is decided locally if the coordinator does not respond.
+// Takes that need the coordinator are queued and sent together. An ordinary (non-strict) take may
+// overtake them only if it shares no bucket with them. Otherwise it joins the queue, and is decided
+// locally if the coordinator does not respond.
 func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
 	n.start.Use()
 	q := takeQueue{n: n}
@@ -61,8 +65,9 @@ type queuedTake struct {
 	allowed *bool
 }
 
-// accepts reports whether the leader's result for the take can be used. The result for a non-strict take is rejected if the leader missed a block
-// that this node knows of, or if the leader used its own backup bucket.
+// accepts reports whether the leader's result for the take can be used. The result for a non-strict
+// take is rejected if the leader missed a block that this node knows of, or if the leader used its
+// own backup bucket.
 func (t queuedTake) accepts(op *Operation) bool {
 	missedBlock := deniedOutright(t.asks) && !deniedOutright(op.Asks)
 	return NeedsCoordinator(t.asks) || !missedBlock && !slices.ContainsFunc(op.Asks, func(a Ask) bool { return a.Backup })
@@ -79,12 +84,13 @@ func (t queuedTake) set(op *Operation) {
 	copy(t.asks, op.Asks)
 }
 
-// bucketName identifies a bucket by limit name and key. All buckets of one customer in a caller-sized limit have the same bucketName, because they
-// share a lockout.
+// bucketName identifies a bucket by limit name and key. All buckets of one customer in a
+// caller-sized limit have the same bucketName, because they share a lockout.
 type bucketName struct{ limit, key string }
 
-// localBuckets iterates over the buckets of asks that a take could also use without the coordinator. Those include all quotas of a spending chain, even
-// strict ones and those of an exempt address, because a chain reports their sum.
+// localBuckets iterates over the buckets of asks that a take could also use without the
+// coordinator. Those include all quotas of a spending chain, even strict ones and those of an
+// exempt address, because a chain reports their sum.
 func (q *takeQueue) localBuckets(asks []Ask) iter.Seq[bucketName] {
 	return func(yield func(bucketName) bool) {
 		for i := range asks {

@@ -30,7 +30,8 @@ func (n *Limiter) takeSized(t testing.TB, key string, capacity crdt.Milli, rate 
 	return a.Decision
 }
 
-// Calls that supply different capacities share one bucket and its usage. A different rate selects a different bucket.
+// Calls that supply different capacities share one bucket and its usage. A different rate selects a
+// different bucket.
 func TestCallersSizeALimit(t *testing.T) {
 	n := sizedNode(t)
 	if d := n.takeSized(t, "t7", 100, "10", 60); !d.Allowed || d.Level != 40*crdt.Token {
@@ -56,7 +57,8 @@ func TestCallersSizeALimit(t *testing.T) {
 	}
 }
 
-// The configured capacity and rate are the maximum that a caller may supply, and the default for a caller that supplies none.
+// The configured capacity and rate are the maximum that a caller may supply, and the default for a
+// caller that supplies none.
 func TestTheConfigBoundsWhatCallersBring(t *testing.T) {
 	n := sizedNode(t)
 	a, err := n.AskOne("throttle", "k", 1000)

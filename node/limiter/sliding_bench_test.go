@@ -65,7 +65,8 @@ func (m *minuteLimit) takeEach(allowed bool) {
 	}
 }
 
-// useCells takes one token for each key in each of the window's next cells, which are the time slices in which it counts takes.
+// useCells takes one token for each key in each of the window's next cells, which are the time
+// slices in which it counts takes.
 func (m *minuteLimit) useCells(cells int) {
 	for range cells {
 		m.pass(cellStep)
@@ -73,8 +74,8 @@ func (m *minuteLimit) useCells(cells int) {
 	}
 }
 
-// appendTimes is like takeEach, but works in batches of keys, and appends each batch's nanoseconds per take. The batches are short, so that only a
-// few of them are interrupted by other programs.
+// appendTimes is like takeEach, but works in batches of keys, and appends each batch's nanoseconds
+// per take. The batches are short, so that only a few of them are interrupted by other programs.
 func (m *minuteLimit) appendTimes(times []float64, allowed bool) []float64 {
 	batch := *m
 	for batch.keys = range slices.Chunk(m.keys, 200) {
@@ -118,8 +119,9 @@ func TestASlidingTakeAllocatesOnlyForANewCell(t *testing.T) {
 	}
 }
 
-// BenchmarkSlidingTake alternates between rounds of takes from a sliding window and from a token bucket, and reports the medians. Each key has takes
-// in every time slice of its window. The sliding window should take at most twice as long as the token bucket.
+// BenchmarkSlidingTake alternates between rounds of takes from a sliding window and from a token
+// bucket, and reports the medians. Each key has takes in every time slice of its window. The
+// sliding window should take at most twice as long as the token bucket.
 func BenchmarkSlidingTake(b *testing.B) {
 	const round = 10_000 // takes
 	for _, c := range []struct {
@@ -162,7 +164,8 @@ func BenchmarkSlidingTake(b *testing.B) {
 	}
 }
 
-// BenchmarkSlidingMemory reports the heap for each of 200,000 keys of 16 bytes that are used through one node. Run it with -benchtime 1x.
+// BenchmarkSlidingMemory reports the heap for each of 200,000 keys of 16 bytes that are used
+// through one node. Run it with -benchtime 1x.
 func BenchmarkSlidingMemory(b *testing.B) {
 	heap := func() float64 {
 		runtime.GC()

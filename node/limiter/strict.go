@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// One node of the cluster, the leader, carries out all operations on strict limits (see node/internal/strict). This package calls it the coordinator.
-// Methods whose names end in Here work on the local buckets without forwarding, which is what the coordinator needs.
+// One node of the cluster, the leader, carries out all operations on strict limits (see
+// node/internal/strict). This package calls it the coordinator. Methods whose names end in Here
+// work on the local buckets without forwarding, which is what the coordinator needs.
 
 // OpKind is the type of an Operation. Its values are part of the wire format.
 type OpKind uint8
@@ -28,7 +29,8 @@ const (
 	OpRefund // refund the take that had the same idempotency key
 )
 
-// Repeat says whether the coordinator had already seen an operation's idempotency key. It is for use within this module.
+// Repeat says whether the coordinator had already seen an operation's idempotency key. It is for
+// use within this module.
 type Repeat uint8
 
 // The values of Repeat are part of the wire format.
@@ -59,13 +61,15 @@ type Operation struct {
 
 // Coordinator is this node's connection to the coordinator.
 type Coordinator interface {
-	// Forward sends an operation to the coordinator, and stores the result in it. It returns false if it gets no decision.
+	// Forward sends an operation to the coordinator, and stores the result in it. It returns false
+	// if it gets no decision.
 	Forward(*Operation) bool
 	// Coordinates reports whether this node is the coordinator.
 	Coordinates() bool
 	// Available reports whether this node can reach a coordinator.
 	Available() bool
-	// AfterStored calls refund once a majority has stored a reservation as it is now, or never if this node stops coordinating first.
+	// AfterStored calls refund once a majority has stored a reservation as it is now, or never if
+	// this node stops coordinating first.
 	AfterStored(id reservations.ID, refund func())
 }
 
@@ -82,8 +86,8 @@ func NeedsCoordinator(asks []Ask) bool {
 	return false
 }
 
-// forward sends an operation on asks to the coordinator, and reports whether it was decided. If so, it copies the results to asks. Otherwise asks is
-// unchanged.
+// forward sends an operation on asks to the coordinator, and reports whether it was decided. If so,
+// it copies the results to asks. Otherwise asks is unchanged.
 func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 	op.Asks = slices.Clone(asks) // clone, so that asks does not escape and ordinary takes can keep it on the stack
 	if n.cfg.Coordinator == nil || !n.cfg.Coordinator.Forward(op) {
@@ -98,7 +102,8 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 	return true
 }
 
-// sumExemptChains completes the coordinator's result of a take. For the spending chain of an exempt address, that has the level, but can lack the sums.
+// sumExemptChains completes the coordinator's result of a take. For the spending chain of an exempt
+// address, that has the level, but can lack the sums.
 func (n *Limiter) sumExemptChains(asks []Ask) {
 	for i := range asks {
 		if a := &asks[i]; a.Exempt && a.Limit.Then != "" && !a.Chain.Summed {
@@ -109,16 +114,18 @@ func (n *Limiter) sumExemptChains(asks []Ask) {
 	}
 }
 
-// Forward has the coordinator carry out an operation, and reports whether it was decided. It is for use within this module.
+// Forward has the coordinator carry out an operation, and reports whether it was decided. It is for
+// use within this module.
 func Forward(n *Limiter, op *Operation) bool { return n.forward(op, op.Asks) }
 
-// Coordinate asks the coordinator to decide a take or a reservation, and stores the result in op and asks. If it gets no decision, the request is
-// denied.
+// Coordinate asks the coordinator to decide a take or a reservation, and stores the result in op
+// and asks. If it gets no decision, the request is denied.
 func (n *Limiter) Coordinate(op *Operation, asks []Ask) {
 	for i := range asks {
 		asks[i].capCost()
 	}
-	// A retry with an idempotency key is forwarded even if its cost exceeds the capacity, which may have been lowered since the first attempt.
+	// A retry with an idempotency key is forwarded even if its cost exceeds the capacity, which may
+	// have been lowered since the first attempt.
 	mayBeReplay := op.Key != [12]byte{} && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked })
 	if (mayBeReplay || !deniedOutright(asks)) && n.forward(op, asks) {
 		return
@@ -128,7 +135,8 @@ func (n *Limiter) Coordinate(op *Operation, asks []Ask) {
 	n.denyHere(asks)
 }
 
-// deniedOutright reports whether a take is denied regardless of its buckets, because a customer is blocked or a cost exceeds an enforced capacity.
+// deniedOutright reports whether a take is denied regardless of its buckets, because a customer is
+// blocked or a cost exceeds an enforced capacity.
 func deniedOutright(asks []Ask) bool {
 	return slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow })
 }
@@ -155,8 +163,9 @@ func (n *Limiter) denyHere(asks []Ask) {
 	n.noteDenials(asks)
 }
 
-// Repeat accounts for denials that this node's buckets did not decide, such as a cached denial from the leader. It counts them in the statistics, and
-// shortens their waits by the parameter passed, which is the age of the decision.
+// Repeat accounts for denials that this node's buckets did not decide, such as a cached denial from
+// the leader. It counts them in the statistics, and shortens their waits by the parameter passed,
+// which is the age of the decision.
 func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed {
@@ -173,8 +182,8 @@ func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 var errUndecided = &api.Refusal{Status: http.StatusServiceUnavailable,
 	Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; check the usage before you retry"}
 
-// GiveBack credits (OpCredit) or resets (OpReset) the buckets of asks. If any limit is strict, the coordinator does it. A credit sets each Cost to
-// the number of tokens actually credited.
+// GiveBack credits (OpCredit) or resets (OpReset) the buckets of asks. If any limit is strict, the
+// coordinator does it. A credit sets each Cost to the number of tokens actually credited.
 func (n *Limiter) GiveBack(kind OpKind, asks []Ask) error {
 	if !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict }) {
 		n.GiveBackHere(kind, asks)
@@ -196,9 +205,10 @@ func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 	}
 }
 
-// Share sends the buckets of a charge, or the reservations of a settlement, to the coordinator, so that its next decision includes them. If no
-// coordinator is reachable, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice. Share returns
-// false if a strict limit needed the coordinator's confirmation and did not get it.
+// Share sends the buckets of a charge, or the reservations of a settlement, to the coordinator, so
+// that its next decision includes them. If no coordinator is reachable, gossip delivers them later.
+// Merging is idempotent, so unlike a forwarded charge, this cannot count twice. Share returns false
+// if a strict limit needed the coordinator's confirmation and did not get it.
 func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
 	if len(ids) == 0 && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict }) {
 		return true
@@ -237,14 +247,16 @@ func (n *Limiter) PackAsks(asks []Ask) []byte {
 	return append(n.pack(math.MaxInt32, all...), nil)[0]
 }
 
-// PackStrict encodes buckets of strict limits as a batch of at most size bytes. The bucket table is divided into as many ranges as the parameter
-// parts says, and one call scans the range with index part, starting at cursor. The result next is the cursor for the following call, or 0 at the end
+// PackStrict encodes buckets of strict limits as a batch of at most size bytes. The bucket table is
+// divided into as many ranges as the parameter parts says, and one call scans the range with index
+// part, starting at cursor. The result next is the cursor for the following call, or 0 at the end
 // of the range.
 func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	return n.store.PackStrict(part, parts, cursor, size)
 }
 
-// StoreStrict merges a batch of committed buckets. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
+// StoreStrict merges a batch of committed buckets. Unlike a merge from gossip, it returns an error
+// if it drops a bucket that a strict limit needs.
 func (n *Limiter) StoreStrict(batch []byte) error {
 	return n.store.MergeCommitted(store.Committed{Batch: batch, Made: n.Now()})
 }

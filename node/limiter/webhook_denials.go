@@ -2,8 +2,8 @@ package limiter
 
 import "github.com/openclaw/edge/crdt"
 
-// noteDenial calls Config.Denied if the key's own quota bucket has denied a cost above 1. Only such a cost can be denied while the quota still has
-// tokens left. The caller must hold no shard's lock.
+// noteDenial calls Config.Denied if the key's own quota bucket has denied a cost above 1. Only such
+// a cost can be denied while the quota still has tokens left. The caller must hold no shard's lock.
 func (n *Limiter) noteDenial(d *Decision, key string) {
 	if d.Cost <= 1 || d.Limit.Window == crdt.NoWindow {
 		return

@@ -16,8 +16,9 @@ var dropSYN = []unix.SockFilter{
 	{Code: unix.BPF_RET | unix.BPF_K, K: ^uint32(0)},
 }
 
-// emptyBacklog waits until the server has accepted the connections in the kernel's queue, or until end. Closing the listener would reset them, although
-// their callers may have sent a request. From then on, a caller's SYN is dropped, and refused when it is repeated.
+// emptyBacklog waits until the server has accepted the connections in the kernel's queue, or until
+// end. Closing the listener would reset them, although their callers may have sent a request. From
+// then on, a caller's SYN is dropped, and refused when it is repeated.
 func emptyBacklog(l net.Listener, end time.Time) {
 	socket, ok := l.(syscall.Conn)
 	if !ok {

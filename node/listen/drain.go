@@ -10,7 +10,8 @@ import (
 // acceptWithin is how long a server has to accept the connections that the kernel has queued.
 const acceptWithin = 200 * time.Millisecond
 
-// StopAccepting refuses new connections. Accept then blocks until Close, because a server would take an error for its end.
+// StopAccepting refuses new connections. Accept then blocks until Close, because a server would
+// take an error for its end.
 func (l *listener) StopAccepting() {
 	end := time.Now().Add(acceptWithin)
 	if s, ok := l.Listener.(socketListener); ok {
@@ -43,8 +44,9 @@ func (l *listener) Close() error {
 	return l.Listener.Close()
 }
 
-// EndIdle ends the connections that have been idle since the given time, and reports whether there are others. It interrupts their reads, so that their
-// server still answers what it has read, and ends TLS properly.
+// EndIdle ends the connections that have been idle since the given time, and reports whether there
+// are others. It interrupts their reads, so that their server still answers what it has read, and
+// ends TLS properly.
 func (l *listener) EndIdle(since time.Time) (isBusy bool) {
 	var idle []net.Conn
 	cutoff := int64(since.Sub(began))

@@ -7,7 +7,8 @@ import (
 
 type connKey struct{}
 
-// ConnContext is for use as http.Server.ConnContext. It stores the connection in the context, where Hold finds it.
+// ConnContext is for use as http.Server.ConnContext. It stores the connection in the context, where
+// Hold finds it.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps {
 		return ConnContext(ctx, outer.NetConn())
@@ -15,8 +16,9 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// Hold marks a request's connection as waiting for tokens until release is called. It returns false if waiting connections already use half of the
-// connection limit for the client's address or for the listener, or most of the memory for connections. The rest stays free for settlements, which
+// Hold marks a request's connection as waiting for tokens until release is called. It returns false
+// if waiting connections already use half of the connection limit for the client's address or for
+// the listener, or most of the memory for connections. The rest stays free for settlements, which
 // return the tokens that the waiting requests need.
 func Hold(ctx context.Context) (release func(), ok bool) {
 	c, isOurs := ctx.Value(connKey{}).(*conn)

@@ -1,4 +1,5 @@
-// Package listen provides listeners with connection limits, so that no client and no listener can use up the process's file descriptors.
+// Package listen provides listeners with connection limits, so that no client and no listener can
+// use up the process's file descriptors.
 package listen
 
 import (
@@ -22,8 +23,9 @@ import (
 	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
-// Each listener may use a share of the process's file descriptors, and each client address a share of the listener's connections. Excess connections
-// are closed at once. One client therefore cannot lock out others, and a full API listener does not affect metrics scrapes, or gossip, stores and
+// Each listener may use a share of the process's file descriptors, and each client address a share
+// of the listener's connections. Excess connections are closed at once. One client therefore cannot
+// lock out others, and a full API listener does not affect metrics scrapes, or gossip, stores and
 // files, which use the descriptors that the listeners leave.
 //
 //	           descriptors    at most
@@ -33,9 +35,10 @@ import (
 //	Redis      1/8             4096
 //	socket     1/8             4096, all counted as one address: see OnSocket
 //
-// One address may use an eighth of a listener's connections. A loopback address may use a quarter, because it may be a proxy that carries all
-// traffic. For IPv6, a /64 counts as one address. Many subscribers have hundreds of /64s, so a full listener closes its longest-idle connection to
-// admit a new one. The listeners of a node also share a memory allowance; see memory.go.
+// One address may use an eighth of a listener's connections. A loopback address may use a quarter,
+// because it may be a proxy that carries all traffic. For IPv6, a /64 counts as one address. Many
+// subscribers have hundreds of /64s, so a full listener closes its longest-idle connection to admit
+// a new one. The listeners of a node also share a memory allowance; see memory.go.
 var (
 	API     = Share{"http", 2, 16384}
 	GRPC    = Share{"grpc", 8, 4096}
@@ -59,7 +62,8 @@ const (
 // The variable began is the origin for the monotonic timestamps in conn.idle.
 var began = time.Now()
 
-// listener is a net.Listener that closes connections beyond its Share. The server that uses it is responsible for closing it.
+// listener is a net.Listener that closes connections beyond its Share. The server that uses it is
+// responsible for closing it.
 type listener struct {
 	net.Listener
 	name    string
@@ -100,7 +104,8 @@ func NewRefused() *prometheus.CounterVec {
 	return c
 }
 
-// On listens on a TCP address, with the connection limit given by share. refused must come from NewRefused.
+// On listens on a TCP address, with the connection limit given by share. refused must come from
+// NewRefused.
 func On(address string, share Share, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
 	var config net.ListenConfig
 	config.SetMultipathTCP(false) // Linux does not support the socket filter of emptyBacklog with it
@@ -187,7 +192,8 @@ func (l *listener) shareOf(address netip.Addr) int {
 	return max(leastShare, l.most/addressPart)
 }
 
-// admit registers c as open and returns "", or returns the limit that c would exceed: "address" or "total".
+// admit registers c as open and returns "", or returns the limit that c would exceed: "address" or
+// "total".
 func (l *listener) admit(c *conn) (reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -249,7 +255,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// NoteIdle is for use as http.Server.ConnState. It records when a connection becomes idle. A new connection is idle until its first request begins.
+// NoteIdle is for use as http.Server.ConnState. It records when a connection becomes idle. A new
+// connection is idle until its first request begins.
 func NoteIdle(c net.Conn, state http.ConnState) {
 	b, ok := c.(*conn)
 	if !ok {
@@ -274,7 +281,8 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 	}
 }
 
-// unwrap returns the accepted connection below a TLS connection, or below one that package lane has handed over. It returns nil if there is none.
+// unwrap returns the accepted connection below a TLS connection, or below one that package lane has
+// handed over. It returns nil if there is none.
 func unwrap(c net.Conn) *conn {
 	if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps {
 		return unwrap(outer.NetConn())

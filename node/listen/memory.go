@@ -33,7 +33,8 @@ func (l *listener) CountIn(p *connmem.Pool, hasTLS bool) {
 	}
 }
 
-// fitsInMemory adds an admitted connection to the pool. An address gets a few connections even if all others are busy, so that probes and scrapes work.
+// fitsInMemory adds an admitted connection to the pool. An address gets a few connections even if
+// all others are busy, so that probes and scrapes work.
 func (l *listener) fitsInMemory(c *conn) bool {
 	if l.pool.Add(c, l.connBytes) {
 		return true
@@ -47,7 +48,8 @@ func (c *conn) Usage() *connmem.Usage { return &c.usage }
 
 func (c *conn) LastUsed() int64 { return max(c.opened, c.idle.Load()) }
 
-// LocalAddr leads a gRPC call to its connection's Usage, because gRPC shows a handler only the addresses.
+// LocalAddr leads a gRPC call to its connection's Usage, because gRPC shows a handler only the
+// addresses.
 func (c *conn) LocalAddr() net.Addr {
 	if c.of.name == GRPC.listener {
 		return localAddr{c.stream.LocalAddr(), c}

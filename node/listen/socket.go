@@ -14,7 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// OnSocket listens for the HTTP API on a Unix socket, which Close removes. All peers have the address 127.0.0.1, and share its connection limit.
+// OnSocket listens for the HTTP API on a Unix socket, which Close removes. All peers have the
+// address 127.0.0.1, and share its connection limit.
 func OnSocket(path string, mode fs.FileMode, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
 	if err := removeStale(path); err != nil {
 		return nil, err
@@ -36,7 +37,8 @@ func OnSocket(path string, mode fs.FileMode, refused *prometheus.CounterVec, log
 	return newListener(socketListener{l.(*net.UnixListener)}, share, refused, log), nil
 }
 
-// removeStale removes a socket file that refuses connections, such as one left by a crash. It returns an error if anything else is at path.
+// removeStale removes a socket file that refuses connections, such as one left by a crash. It
+// returns an error if anything else is at path.
 func removeStale(path string) error {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -74,7 +76,8 @@ func (l socketListener) unlink() {
 	_ = os.Remove(l.Addr().String()) // the next start replaces a file that is left
 }
 
-// socketConn hides the name of the peer's socket, which the peer chooses and which could look like any IP address.
+// socketConn hides the name of the peer's socket, which the peer chooses and which could look like
+// any IP address.
 type socketConn struct{ stream }
 
 func (socketConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }

@@ -14,8 +14,9 @@ import (
 
 // readPolled is a Unix connection that wakes the process only when there is something to read.
 //
-// Go polls every socket for both reading and writing. Unlike TCP, a Unix socket reports that it is writable each time its peer reads, which wakes the
-// node once more for each response. So Go's poller is given an epoll instance instead, which watches the socket for reading only.
+// Go polls every socket for both reading and writing. Unlike TCP, a Unix socket reports that it is
+// writable each time its peer reads, which wakes the node once more for each response. So Go's
+// poller is given an epoll instance instead, which watches the socket for reading only.
 type readPolled struct {
 	syscall.RawConn          // the RawConn of epoll
 	epoll           *os.File // the epoll instance, which holds the read deadline
@@ -28,7 +29,8 @@ type readPolled struct {
 	closed  bool
 }
 
-// withFewerWakeups replaces a new connection with a readPolled. If that fails, it returns the connection as it is.
+// withFewerWakeups replaces a new connection with a readPolled. If that fails, it returns the
+// connection as it is.
 func withFewerWakeups(c *net.UnixConn) stream {
 	p := &readPolled{local: c.LocalAddr(), remote: c.RemoteAddr()}
 	raw, err := c.SyscallConn()
@@ -73,8 +75,9 @@ func (p *readPolled) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// Write registers the socket with Go's poller, after which the node is again woken each time the peer reads. The HTTP fast path avoids that by
-// writing to the descriptor directly, and calls Write only if the socket's buffer is full.
+// Write registers the socket with Go's poller, after which the node is again woken each time the
+// peer reads. The HTTP fast path avoids that by writing to the descriptor directly, and calls Write
+// only if the socket's buffer is full.
 func (p *readPolled) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	if p.writer == nil && !p.closed {

@@ -50,7 +50,8 @@ func TestPolledSocketHasDeadlines(t *testing.T) {
 	}
 }
 
-// The HTTP fast path writes from within its RawConn.Read callback, and Close waits for that callback. So Close has to unblock the write first.
+// The HTTP fast path writes from within its RawConn.Read callback, and Close waits for that
+// callback. So Close has to unblock the write first.
 func TestClosingAPolledSocketEndsABlockedWrite(t *testing.T) {
 	server, client := polledPair(t)
 	failed := make(chan error, 1)

@@ -12,12 +12,14 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// serveAndCount calls next, observes the status of its response, and refunds the request's tokens unless Config.Count selects that status. A panic
-// before the response counts as status 500. A request whose client has left before the response is observed too, but never refunded, because its work
-// may have been done. The denial of a later middleware is not observed, so that bans cannot feed each other.
+// serveAndCount calls next, observes the status of its response, and refunds the request's tokens
+// unless Config.Count selects that status. A panic before the response counts as status 500. A
+// request whose client has left before the response is observed too, but never refunded, because
+// its work may have been done. The denial of a later middleware is not observed, so that bans
+// cannot feed each other.
 //
-// The refund starts as soon as the status is known. It finds the take by its idempotency key, which the node may have forgotten by the end of a long
-// streamed response.
+// The refund starts as soon as the status is known. It finds the take by its idempotency key, which
+// the node may have forgotten by the end of a long streamed response.
 func (g *Guard) serveAndCount(next http.Handler, w http.ResponseWriter, r *http.Request, d Decision) {
 	refunds := g.Count != nil && d.refund != nil
 	var refunding sync.WaitGroup
@@ -51,8 +53,8 @@ func (g *Guard) serveAndCount(next http.Handler, w http.ResponseWriter, r *http.
 	returned = true
 }
 
-// statusOf returns the status that a web framework's own ResponseWriter reports, or else 200. Gin's handlers write directly to that writer, so
-// statusRecorder does not see their status.
+// statusOf returns the status that a web framework's own ResponseWriter reports, or else 200. Gin's
+// handlers write directly to that writer, so statusRecorder does not see their status.
 func statusOf(w http.ResponseWriter) (status int, written bool) {
 	for {
 		if own, ok := w.(interface{ Status() int }); ok && own.Status() >= http.StatusOK {
@@ -67,7 +69,8 @@ func statusOf(w http.ResponseWriter) (status int, written bool) {
 	}
 }
 
-// statusRecorder is a ResponseWriter that calls report once, with the response's status. It supports Flush and Hijack, for streaming and WebSockets.
+// statusRecorder is a ResponseWriter that calls report once, with the response's status. It
+// supports Flush and Hijack, for streaming and WebSockets.
 type statusRecorder struct {
 	http.ResponseWriter
 	report   func(status int)
@@ -101,8 +104,8 @@ func (w *statusRecorder) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// ReadFrom lets the underlying writer use sendfile. While the status is open, the first bytes go through Write, because a source that is empty or
-// fails starts no response.
+// ReadFrom lets the underlying writer use sendfile. While the status is open, the first bytes go
+// through Write, because a source that is empty or fails starts no response.
 func (w *statusRecorder) ReadFrom(r io.Reader) (n int64, err error) {
 	if !w.reported {
 		const sniffLen = 512 // what http.DetectContentType reads

@@ -27,7 +27,8 @@ type Decision struct {
 	observe func(status int) // nil: no status counts
 }
 
-// Apply adds the rate limit headers to a response, and returns Allowed. If that is false, it has written the whole response.
+// Apply adds the rate limit headers to a response, and returns Allowed. If that is false, it has
+// written the whole response.
 func (d *Decision) Apply(w http.ResponseWriter) bool {
 	if d.header != nil {
 		earlier := earlierFields(w.Header())
@@ -40,24 +41,26 @@ func (d *Decision) Apply(w http.ResponseWriter) bool {
 	return d.Allowed
 }
 
-// Refund gives back what the request has taken, if anything. Only the first call has an effect, and a failure is logged. With a remote node,
-// it needs the API token.
+// Refund gives back what the request has taken, if anything. Only the first call has an effect, and
+// a failure is logged. With a remote node, it needs the API token.
 func (d *Decision) Refund() {
 	if d.refund != nil {
 		d.refund()
 	}
 }
 
-// Observe counts the response in the limits whose count_when has its status, and does nothing if there are none. Call it with the final status,
-// also for an error that your framework turns into a response later. Only the first call has an effect. It does not wait for a remote node, where
-// it needs the API token, and a failure is logged.
+// Observe counts the response in the limits whose count_when has its status, and does nothing if
+// there are none. Call it with the final status, also for an error that your framework turns into a
+// response later. Only the first call has an effect. It does not wait for a remote node, where it
+// needs the API token, and a failure is logged.
 func (d *Decision) Observe(status int) {
 	if d.observe != nil {
 		d.observe(status)
 	}
 }
 
-// Decide decides one request, and leaves the response to the caller. Applications should call the DecideRequest method of a client or a node instead.
+// Decide decides one request, and leaves the response to the caller. Applications should call the
+// DecideRequest method of a client or a node instead.
 func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
 	return internals{g}.DecideRequest(r, take.outcome)
 }
@@ -91,8 +94,8 @@ func (g internals) Admit(r *http.Request, header http.Header, take guarded.Take)
 	return d
 }
 
-// withCanonicalHeader returns r, or a copy of it with canonical header names. A request that net/http has not parsed, such as one built from gRPC
-// metadata, may have other spellings.
+// withCanonicalHeader returns r, or a copy of it with canonical header names. A request that
+// net/http has not parsed, such as one built from gRPC metadata, may have other spellings.
 func withCanonicalHeader(r *http.Request) *http.Request {
 	canonical := true
 	for name := range r.Header {
@@ -111,7 +114,8 @@ func withCanonicalHeader(r *http.Request) *http.Request {
 	return &copied
 }
 
-// decide is the implementation shared by the middleware and Decide. It adds the rate limit headers to header.
+// decide is the implementation shared by the middleware and Decide. It adds the rate limit headers
+// to header.
 func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) Decision {
 	if g.Skip != nil && g.Skip(r) {
 		return Decision{Allowed: true}

@@ -25,7 +25,8 @@ func (c *Config) fallbackSize() (fallback.Size, error) {
 	return fallback.ParseSize(c.Fallback.Capacity, c.Fallback.RefillRate)
 }
 
-// fallsBack reports whether Config.Fallback decides a request whose take has failed. That requires an outage, and not a denial or a mistake.
+// fallsBack reports whether Config.Fallback decides a request whose take has failed. That requires
+// an outage, and not a denial or a mistake.
 func (c *Config) fallsBack(err error) bool {
 	if refusal, ok := errors.AsType[*api.Refusal](err); ok && (refusal.Status/100 == 4 || refusal.Denial() != "") {
 		return false
@@ -53,7 +54,8 @@ func (g *Guard) decideLocally(header http.Header, key string, outage error) Deci
 	return Decision{Problem: problem, Err: outage}
 }
 
-// fallbackKey returns the key of a request's local bucket, given the results of keysOf. It returns "" if the request must not be limited.
+// fallbackKey returns the key of a request's local bucket, given the results of keysOf. It returns
+// "" if the request must not be limited.
 func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string, needs []string) string {
 	if g.Key != nil {
 		return key
@@ -87,8 +89,9 @@ func (g *Guard) fallbackKey(r *http.Request, key string, keys map[string]string,
 	return string(api.AppendNet(nil, client, api.Subscriber))
 }
 
-// hidesVisitors reports whether the client's address may stand for many visitors. A private peer may be a visitor or a proxy that adds no header,
-// so it keeps its bucket only if the nodes also count by address.
+// hidesVisitors reports whether the client's address may stand for many visitors. A private peer
+// may be a visitor or a proxy that adds no header, so it keeps its bucket only if the nodes also
+// count by address.
 func (g *Guard) hidesVisitors(r *http.Request, client netip.Addr, needs []string) bool {
 	peer, _ := forwarded.Peer(r)
 	isPeer := client == peer && !forwarded.Replaced(r).IsValid()
@@ -101,7 +104,8 @@ func (g *Guard) hidesVisitors(r *http.Request, client netip.Addr, needs []string
 
 var addressNeeds = []string{api.AttrPeer, api.AttrHeader + "x-forwarded-for", forwarded.AttrKeyed}
 
-// countsByAddress reports whether the nodes tell requests apart by their address alone, judging by the attributes that their keys read.
+// countsByAddress reports whether the nodes tell requests apart by their address alone, judging by
+// the attributes that their keys read.
 func (g *Guard) countsByAddress(needs []string) bool {
 	for _, name := range needs {
 		if !slices.Contains(addressNeeds, name) {

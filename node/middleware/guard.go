@@ -19,7 +19,8 @@ import (
 type Guard struct {
 	Config
 
-	// EmptyKeys passes keys with empty values to Take, which knows whether a limit needs them. Otherwise they are rejected with 400.
+	// EmptyKeys passes keys with empty values to Take, which knows whether a limit needs them.
+	// Otherwise they are rejected with 400.
 	EmptyKeys bool
 
 	said       atomic.Int64 // when complain last logged, in Unix nanoseconds
@@ -29,27 +30,29 @@ type Guard struct {
 	parent     *Guard // if not nil, the parent's said, saidRefund, warned and buckets are used instead
 }
 
-// With returns a Guard with another Config, which does not repeat the log messages of g or of other such Guards. They all share the buckets of
-// Config.Fallback.
+// With returns a Guard with another Config, which does not repeat the log messages of g or of other
+// such Guards. They all share the buckets of Config.Fallback.
 func (g *Guard) With(cfg Config) *Guard {
 	return &Guard{Config: cfg, EmptyKeys: g.EmptyKeys, parent: cmp.Or(g.parent, g)}
 }
 
-// Take takes a request's cost from the bucket for the parameter key or, if that is empty, for the named keys. It sets the RateLimit fields and
-// api.HeaderReason in the parameter answer, which is the response header. refusedBy is the name of the limit that denied the request, or "" if it is
+// Take takes a request's cost from the bucket for the parameter key or, if that is empty, for the
+// named keys. It sets the RateLimit fields and api.HeaderReason in the parameter answer, which is
+// the response header. refusedBy is the name of the limit that denied the request, or "" if it is
 // allowed.
 //
-// A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal with status 422 (a key is missing or invalid) or 431
-// (the request is too large) rejects the request regardless of OnFailure. With FailOpenOnOutage, any other 4xx Refusal is a mistake, and all other
-// errors are outages.
+// A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal
+// with status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the
+// request regardless of OnFailure. With FailOpenOnOutage, any other 4xx Refusal is a mistake, and
+// all other errors are outages.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
-// RefundableTake is like Take, and also returns a function that refunds the tokens. refund may be nil if Config.Count is nil, or if nothing was
-// taken.
+// RefundableTake is like Take, and also returns a function that refunds the tokens. refund may be
+// nil if Config.Count is nil, or if nothing was taken.
 type RefundableTake func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error)
 
-// Handler returns a handler that passes a request to next if take allows it. If the request's context ends during the take, the response is 503.
-// Handler never refunds, so it ignores Config.Count.
+// Handler returns a handler that passes a request to next if take allows it. If the request's
+// context ends during the take, the response is 503. Handler never refunds, so it ignores Config.Count.
 func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	return g.RefundingHandler(next, func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, func() error, error) {
 		refusedBy, err := take(r, answer, key, keys)
@@ -111,15 +114,16 @@ func (g *Guard) reject(w http.ResponseWriter, r *http.Request, p api.Problem) {
 	g.OnDenied(w, r, p)
 }
 
-// NoteAddressKey is called by a Take that has limited a request by the default key, the client's address. It logs a one-time warning if the config
-// names another key. unusedKey is api.Take.UnusedKey.
+// NoteAddressKey is called by a Take that has limited a request by the default key, the client's
+// address. It logs a one-time warning if the config names another key. unusedKey is api.Take.UnusedKey.
 func (g *Guard) NoteAddressKey(_ *http.Request, unusedKey string) {
 	if unusedKey != "" {
 		g.warnOnce(unusedKey, "set ConfiguredKeys to use the config's key, or Key to choose one")
 	}
 }
 
-// denied returns the response to a request that a limit has denied, given the headers that Take has set.
+// denied returns the response to a request that a limit has denied, given the headers that Take has
+// set.
 func denied(h http.Header, limit string) api.Problem {
 	reason := api.ReasonRateLimited
 	cause := "too many requests"
@@ -145,7 +149,8 @@ func hasEmpty(keys map[string]string) bool {
 	return false
 }
 
-// keysOf returns the request's key, or its named keys. It returns neither if the request does not identify its client.
+// keysOf returns the request's key, or its named keys. It returns neither if the request does not
+// identify its client.
 func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	switch {
 	case g.Keys != nil:
@@ -171,15 +176,16 @@ func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	return key, nil
 }
 
-// complain logs a failed rate limit check, at most every ten seconds. fate says whether requests are admitted or refused as a result.
+// complain logs a failed rate limit check, at most every ten seconds. fate says whether requests
+// are admitted or refused as a result.
 func (g *Guard) complain(err error, fate string) {
 	if isDue(&cmp.Or(g.parent, g).said) {
 		g.log().Error("rate limit check failed", "requests", fate, "limit", g.Limit, "err", err)
 	}
 }
 
-// isDue reports whether a message may be logged, which is at most every ten seconds. The parameter said holds the time of the last message in Unix
-// nanoseconds, and is updated if the result is true.
+// isDue reports whether a message may be logged, which is at most every ten seconds. The parameter
+// said holds the time of the last message in Unix nanoseconds, and is updated if the result is true.
 func isDue(said *atomic.Int64) bool {
 	now, last := time.Now().UnixNano(), said.Load()
 	return (last == 0 || now-last >= int64(10*time.Second)) && said.CompareAndSwap(last, now)

@@ -1,5 +1,6 @@
-// Package middleware rate limits an http.Handler. It works with any source of decisions: node/client asks a remote node, and a node embedded in the
-// server's process decides locally (node.Node.Middleware).
+// Package middleware rate limits an http.Handler. It works with any source of decisions:
+// node/client asks a remote node, and a node embedded in the server's process decides locally
+// (node.Node.Middleware).
 //
 //	request ─▶ Guard ─▶ key ─▶ Take
 //	             ├─ allowed:      next handler, RateLimit fields set
@@ -27,14 +28,16 @@ type Fallback int
 
 // The zero Fallback is invalid, so that applications must choose explicitly.
 const (
-	// FailOpen admits the request without a limit, even if the cause is a mistake such as a misspelled limit. Prefer [FailOpenOnOutage].
+	// FailOpen admits the request without a limit, even if the cause is a mistake such as a
+	// misspelled limit. Prefer [FailOpenOnOutage].
 	FailOpen Fallback = iota + 1
 
 	// FailClosed rejects the request with 503.
 	FailClosed
 
-	// FailOpenOnOutage admits the request without a limit if no node can decide it. If a node rejects the call, as for an unknown limit, a wrong
-	// API token or a concurrency limit, the request gets 500.
+	// FailOpenOnOutage admits the request without a limit if no node can decide it. If a node
+	// rejects the call, as for an unknown limit, a wrong API token or a concurrency limit, the
+	// request gets 500.
 	FailOpenOnOutage
 )
 
@@ -52,47 +55,57 @@ type Config struct {
 	OnFailure Fallback                                // applies when there is no decision, as in an outage or for an unknown limit
 	Logger    *slog.Logger                            // logs failed checks, at most every ten seconds; nil means slog.Default()
 
-	// Amounts returns what a request uses of the amounts that limits count, such as tokens. A limit whose amount is missing takes nothing, and
-	// denies the request only if it has nothing left. Outside a group, Cost stands for a missing amount.
+	// Amounts returns what a request uses of the amounts that limits count, such as tokens. A limit
+	// whose amount is missing takes nothing, and denies the request only if it has nothing left.
+	// Outside a group, Cost stands for a missing amount.
 	Amounts func(r *http.Request) map[string]int64
 
-	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by: caller. If Size is nil, or returns 0 and "", the
-	// configured maximum applies.
+	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by:
+	// caller. If Size is nil, or returns 0 and "", the configured maximum applies.
 	Size func(r *http.Request) (capacity int64, refillRate string)
 
-	// ConfiguredKeys reads each key from the request as its limit's config says, instead of Key and Keys.
+	// ConfiguredKeys reads each key from the request as its limit's config says, instead of Key and
+	// Keys.
 	ConfiguredKeys bool
 
-	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix socket counts as 127.0.0.1. An empty, non-nil list
-	// trusts no proxy. Later middleware inherits the resulting address. If the list is nil, the client is the connection's peer, except when keys are
-	// read from the request as the limits' config says (see Config), in which case the node's trusted_proxies apply.
+	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix
+	// socket counts as 127.0.0.1. An empty, non-nil list trusts no proxy. Later middleware inherits
+	// the resulting address. If the list is nil, the client is the connection's peer, except when
+	// keys are read from the request as the limits' config says (see Config), in which case the
+	// node's trusted_proxies apply.
 	TrustedProxies []netip.Prefix
 
 	// Skip lets a request pass without a limit if it returns true. It may be nil.
 	Skip func(r *http.Request) bool
 
-	// OnDenied writes the response to a request that is denied or blocked, instead of p.Write. The rate limit headers are set. It may be nil.
+	// OnDenied writes the response to a request that is denied or blocked, instead of p.Write. The
+	// rate limit headers are set. It may be nil.
 	OnDenied func(w http.ResponseWriter, r *http.Request, p api.Problem)
 
-	// Count selects, by status, the responses that count against the limit; see Failed and Successful. Every request takes its tokens first, so that
-	// parallel requests cannot exceed the limit, and is refunded if Count returns false. With a remote node, refunds need the API token. If Count is
-	// nil, all responses count.
+	// Count selects, by status, the responses that count against the limit; see Failed and
+	// Successful. Every request takes its tokens first, so that parallel requests cannot exceed the
+	// limit, and is refunded if Count returns false. With a remote node, refunds need the API
+	// token. If Count is nil, all responses count.
 	Count func(status int) bool
 
-	// CostFunc returns the cost of each request, instead of Cost. A request that costs 0 is served unless its customer is blocked or locked
-	// out. A negative cost is rejected with 500.
+	// CostFunc returns the cost of each request, instead of Cost. A request that costs 0 is served
+	// unless its customer is blocked or locked out. A negative cost is rejected with 500.
 	CostFunc func(r *http.Request) int64
 
-	// SkipPreflight lets a CORS preflight skip the limits whose keys it lacks. That is an OPTIONS request with Origin,
-	// Access-Control-Request-Method and no body. Anyone can send one, so do not serve data for it.
+	// SkipPreflight lets a CORS preflight skip the limits whose keys it lacks. That is an OPTIONS
+	// request with Origin, Access-Control-Request-Method and no body. Anyone can send one, so do
+	// not serve data for it.
 	SkipPreflight bool
 
-	// ClientAddressHeader names the header in which a hosting platform or a CDN sends the client's address, such as Fly-Client-IP. It requires
-	// TrustedProxies, and is read only from those. Unless it has exactly one address, X-Forwarded-For applies. The platform must overwrite the header.
+	// ClientAddressHeader names the header in which a hosting platform or a CDN sends the client's
+	// address, such as Fly-Client-IP. It requires TrustedProxies, and is read only from those.
+	// Unless it has exactly one address, X-Forwarded-For applies. The platform must overwrite the
+	// header.
 	ClientAddressHeader string
 
-	// Fallback limits requests in this process during an outage, instead of admitting them all. Each request takes one token from a bucket for
-	// its Key or Keys, or else for the client's address. It cannot be combined with FailClosed. The zero value means no fallback.
+	// Fallback limits requests in this process during an outage, instead of admitting them all.
+	// Each request takes one token from a bucket for its Key or Keys, or else for the client's
+	// address. It cannot be combined with FailClosed. The zero value means no fallback.
 	Fallback FallbackLimit
 }
 
@@ -121,7 +134,8 @@ func Failed(status int) bool { return status >= http.StatusBadRequest }
 // Successful is a Config.Count for responses with a status below 400.
 func Successful(status int) bool { return !Failed(status) }
 
-// Params returns the amounts and the size for a request, as the parameters of a take. It returns nil if there are none.
+// Params returns the amounts and the size for a request, as the parameters of a take. It returns
+// nil if there are none.
 func (c *Config) Params(r *http.Request) map[string]string {
 	if c.Amounts == nil && c.Size == nil {
 		return nil

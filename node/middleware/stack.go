@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Several middlewares may limit one request. Its response then lists the limits of all of them, each once.
+// Several middlewares may limit one request. Its response then lists the limits of all of them,
+// each once.
 
 var (
 	listFields   = []string{api.HeaderPolicy, api.HeaderRateLimit, api.HeaderWarning, api.HeaderWarnedAt}
@@ -31,8 +32,9 @@ func earlierFields(h http.Header) fields {
 	return earlier
 }
 
-// mergeFields merges the fields of earlier middleware back into header, where a later take has overwritten them. The legacy fields describe one
-// limit, so it keeps those of the limit with the fewest tokens left.
+// mergeFields merges the fields of earlier middleware back into header, where a later take has
+// overwritten them. The legacy fields describe one limit, so it keeps those of the limit with the
+// fewest tokens left.
 func mergeFields(header http.Header, earlier fields) {
 	if earlier == nil {
 		return
@@ -52,7 +54,8 @@ func mergeFields(header http.Header, earlier fields) {
 	}
 }
 
-// mergeList joins two lists of limits. Of two members with one name, it keeps the one with fewer tokens left, or else the first.
+// mergeList joins two lists of limits. Of two members with one name, it keeps the one with fewer
+// tokens left, or else the first.
 func mergeList(earlier, later []string) string {
 	var members []string
 	for member := range strings.SplitSeq(strings.Join(slices.Concat(earlier, later), ","), ",") {
@@ -70,8 +73,8 @@ func mergeList(earlier, later []string) string {
 
 func nameOf(member string) string { return member[:strings.IndexAny(member+";", ";=")] }
 
-// tokensLeft returns the available tokens of one entry in the RateLimit header, which are in its ";a=" parameter. It returns 0 for an entry of
-// another header.
+// tokensLeft returns the available tokens of one entry in the RateLimit header, which are in its
+// ";a=" parameter. It returns 0 for an entry of another header.
 func tokensLeft(member string) int64 {
 	_, rest, _ := strings.Cut(member, ";a=")
 	left, _, _ := strings.Cut(rest, ";")

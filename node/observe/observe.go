@@ -1,4 +1,5 @@
-// Package observe gives the command "openclaw-edge observe" access to node/internal/accesslog/observe. It is for use within this module.
+// Package observe gives the command "openclaw-edge observe" access to
+// node/internal/accesslog/observe. It is for use within this module.
 package observe
 
 import (

@@ -22,7 +22,8 @@ type pointer struct {
 	X, Y     float64
 }
 
-// locate scrolls to an element and returns its center. It also notes whether the next movement of the pointer ends on the element.
+// locate scrolls to an element and returns its center. It also notes whether the next movement of
+// the pointer ends on the element.
 const locate = `{
 	const e = document.querySelector(%q);
 	e.scrollIntoView({ block: "nearest" });
@@ -41,7 +42,8 @@ func evaluate[T any](t testing.TB, b *chromium.Person, script string) T {
 	return result
 }
 
-// pointAt moves the pointer from a corner onto an element. Until it arrives, the page is free to lay out new data, so it follows the element.
+// pointAt moves the pointer from a corner onto an element. Until it arrives, the page is free to
+// lay out new data, so it follows the element.
 func pointAt(t testing.TB, b *chromium.Person, selector string) pointer {
 	t.Helper()
 	b.Until("it offers "+selector, visible(selector))
@@ -62,7 +64,8 @@ func (p pointer) press() {
 	p.b.Do(chromedp.MouseEvent(chromedp.MousePressed, p.X, p.Y, chromedp.ButtonLeft, chromedp.ClickCount(1)))
 }
 
-// release ends a click, and fails the test unless the element gets it. The element must not load another page.
+// release ends a click, and fails the test unless the element gets it. The element must not load
+// another page.
 func (p pointer) release() {
 	p.t.Helper()
 	const record = `self.hit = false; addEventListener("click", (e) => (self.hit = e.target.closest(%q) !== null), { capture: true, once: true })`
@@ -103,7 +106,8 @@ func TestButtonsAndLinksStayUnderThePointer(t *testing.T) {
 	d := desk{b, t, w.Machines()}
 	enter(b, "http://"+d.nodes[0].HTTP+"/")
 
-	// Rows appear above a button. The page is at its top, where the browser's own scroll anchoring does nothing.
+	// Rows appear above a button. The page is at its top, where the browser's own scroll anchoring
+	// does nothing.
 	d.Do(chromedp.EmulateViewport(1200, 600))
 	d.run(`scrollTo(0, 0)`)
 	p := pointAt(t, b, "#lookup button")

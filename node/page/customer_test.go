@@ -39,7 +39,8 @@ plans:
   pro: {monthly: 5000000}
 `
 
-// desk is a browser that shows the status page of one node, while customers send requests to the two other nodes.
+// desk is a browser that shows the status page of one node, while customers send requests to the
+// two other nodes.
 type desk struct {
 	*chromium.Person
 	t     *testing.T
@@ -95,7 +96,8 @@ func (d desk) allowed() {
 	d.Until("the next request is allowed", visible("#why:not(.bad)")+" && "+chromium.Says("#why", "The limits below allow"))
 }
 
-// inspect checks that the page fits on a phone. If OPENCLAW_SCREENSHOTS names a directory, it saves screenshots there.
+// inspect checks that the page fits on a phone. If OPENCLAW_SCREENSHOTS names a directory, it saves
+// screenshots there.
 func (d desk) inspect(name string) {
 	d.t.Helper()
 	for _, width := range []int64{360, 1200} {
@@ -118,7 +120,8 @@ func visible(selector string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll(%q)].some((e) => e.checkVisibility())`, selector)
 }
 
-// lossyProxy forwards requests to a node, and loses the response to the first top-up. topUps returns the headers of all top-ups so far.
+// lossyProxy forwards requests to a node, and loses the response to the first top-up. topUps
+// returns the headers of all top-ups so far.
 func lossyProxy(t *testing.T, node string) (address string, topUps func() []http.Header) {
 	var mu sync.Mutex
 	var seen []http.Header
@@ -162,7 +165,8 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.takeUntil(http.StatusOK, 1, "monthly", "org=acme&cost=420")
 	d.takeUntil(http.StatusTooManyRequests, 1, "login", ann+"&cost=5")
 
-	// With the read-only token, the page shows why the customer is denied, but offers no way to change anything.
+	// With the read-only token, the page shows why the customer is denied, but offers no way to
+	// change anything.
 	d.Do(chromedp.Navigate(page), chromedp.SendKeys("#token", readToken+"\r"))
 	d.lookUp("org", "acme")
 	d.allowed()

@@ -47,7 +47,8 @@ const (
 	secretKey  = "sk-live-4f9a7c2e8b1d6035aa"
 )
 
-// send makes a request such as "POST /v1/take/a/b" with the operator token, and returns the status. headers alternates between names and values.
+// send makes a request such as "POST /v1/take/a/b" with the operator token, and returns the status.
+// headers alternates between names and values.
 func (d desk) send(node int, call, body string, headers ...string) int {
 	d.t.Helper()
 	method, path, _ := strings.Cut(call, " ")
@@ -87,7 +88,8 @@ func (d desk) command(args ...string) string {
 	return string(output)
 }
 
-// addBystanders creates customers who have used up a quota but are never denied: 1,000 idle ones, and one who has spent a trial and now pays.
+// addBystanders creates customers who have used up a quota but are never denied: 1,000 idle ones,
+// and one who has spent a trial and now pays.
 func (d desk) addBystanders() {
 	var takes []string
 	for i := range 1000 {

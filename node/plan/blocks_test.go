@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/replica/replicatest"
 )
 
-// block blocks ip=value for the duration d, or permanently if d is 0. A value in CIDR notation is blocked as a network. An empty note lifts the block.
+// block blocks ip=value for the duration d, or permanently if d is 0. A value in CIDR notation is
+// blocked as a network. An empty note lifts the block.
 func (n *node) block(t testing.TB, value, note string, d time.Duration) {
 	t.Helper()
 	_, err := netip.ParsePrefix(value)

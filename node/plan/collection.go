@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// Segments is the number of segments into which customers are divided in the stores, by a hash of their names.
+// Segments is the number of segments into which customers are divided in the stores, by a hash of
+// their names.
 const (
 	Segments    = 1 << segmentBits
 	segmentBits = 4
@@ -23,8 +24,9 @@ func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 -
 // RecordsSince is the first gossip.Version that supports Records.
 const RecordsSince = peerapi.RecordsSince
 
-// The ID of an item in Records combines the kind of the record with its row in the table of that kind. Erasures have
-// the lowest IDs, so that a syncing node receives them before the records that they discard.
+// The ID of an item in Records combines the kind of the record with its row in the table of that
+// kind. Erasures have the lowest IDs, so that a syncing node receives them before the records that
+// they discard.
 const (
 	erasureItem = iota
 	accountItem
@@ -51,13 +53,15 @@ func (c *Customers) touch(item uint32) {
 	c.dirty[item>>rowBits].Add(item & (1<<rowBits - 1))
 }
 
-// touchAccount marks an account as changed in both Records and Values, the collection in the legacy format, so that older peers receive it too.
+// touchAccount marks an account as changed in both Records and Values, the collection in the legacy
+// format, so that older peers receive it too.
 func (c *Customers) touchAccount(row uint32) {
 	c.touch(itemOf(accountItem, row))
 	c.table.Touch(row)
 }
 
-// entry is a record together with its metadata from the table. Record is nil if the item ID is not in use.
+// entry is a record together with its metadata from the table. Record is nil if the item ID is not
+// in use.
 type entry struct {
 	ledger.Record
 	segment uint8
@@ -68,8 +72,8 @@ type entry struct {
 // pack adds an entry to a batch, as ledger.Packer.Add does. Caller holds the lock.
 func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	var room [4]ledger.Record
-	// Send the erasure's tombstone first, so that the receiver discards its erased account before the merge. Otherwise that account's name, which may
-	// contain a secret, would survive.
+	// Send the erasure's tombstone first, so that the receiver discards its erased account before
+	// the merge. Otherwise that account's name, which may contain a secret, would survive.
 	if a, ok := e.Record.(*ledger.Account); ok && c.HasErased() {
 		return p.AddAll(append(c.appendErasures(room[:0], identities(a.Name)[0]), a), max)
 	}
@@ -79,8 +83,8 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
-// entry returns the record for an item ID. The result is valid while the caller holds the lock. If the record is an account, it is stored in *room,
-// which avoids an allocation.
+// entry returns the record for an item ID. The result is valid while the caller holds the lock. If
+// the record is an account, it is stored in *room, which avoids an allocation.
 func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	row := item & (1<<rowBits - 1)
 	switch item >> rowBits {
@@ -102,8 +106,8 @@ func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	return entry{}
 }
 
-// each calls visit, under the lock, for each record, starting at the given item ID. It returns the item for which visit returned false, or 0 if it
-// visited all of them.
+// each calls visit, under the lock, for each record, starting at the given item ID. It returns the
+// item for which visit returned false, or 0 if it visited all of them.
 func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uint32 {
 	ends := [itemKinds]func() int{erasureItem: c.erasures.len, accountItem: func() int { return len(c.table.All) }, grantItem: c.grants.len}
 	var room ledger.Account
@@ -132,7 +136,8 @@ func (r *Records) Drain(items []uint32, last bool) []uint32 {
 	return items
 }
 
-// Scan appends up to max item IDs, starting at from. It also returns the ID at which to continue, or 0 if there are no more items.
+// Scan appends up to max item IDs, starting at from. It also returns the ID at which to continue,
+// or 0 if there are no more items.
 func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) {
 	next := r.c.each(from, func(item uint32, _ entry) bool {
 		max--
@@ -144,8 +149,8 @@ func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) 
 	return items, next
 }
 
-// Pack appends a batch of at most max bytes to dst, with as many of the first items as fit, but at least one. It returns the number of items
-// that it covered.
+// Pack appends a batch of at most max bytes to dst, with as many of the first items as fit, but at
+// least one. It returns the number of items that it covered.
 func (r *Records) Pack(dst []byte, items []uint32, max int) (_ []byte, covered int) {
 	r.c.table.RLock()
 	defer r.c.table.RUnlock()
@@ -194,8 +199,8 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	}
 }
 
-// mergeAccount merges a copy of an account into the table. It returns the account's index in the table if the account changed, and otherwise 0.
-// Caller holds the lock.
+// mergeAccount merges a copy of an account into the table. It returns the account's index in the
+// table if the account changed, and otherwise 0. Caller holds the lock.
 func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 	whos := identities(in.Name)
 	if e := c.at(whos[0]); in.IsHash || e != nil && e.isHash && e.Name == in.Name { // the legacy format lacks IsHash
@@ -242,8 +247,9 @@ func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 	return row
 }
 
-// Sums passes hashes of the name and the state of every record to the callback, so that nodes can compare their records. The state is 0 for records that have
-// changed within Config.Quiet, because gossip may still be delivering those.
+// Sums passes hashes of the name and the state of every record to the callback, so that nodes can
+// compare their records. The state is 0 for records that have changed within Config.Quiet, because
+// gossip may still be delivering those.
 func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
 	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // skip records that expire soon, which some nodes may have dropped
 	expired := crdt.StampAt(soon.Add(-ledger.TombstoneTTL))
@@ -256,7 +262,8 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		case *ledger.Account:
 			record.DropTombstones(expired) // record is a copy, so this does not change the table
 
-			// Leave these fields out of the hash, because older releases drop them and would compute a different one.
+			// Leave these fields out of the hash, because older releases drop them and would
+			// compute a different one.
 			record.Literal, record.IsHash = false, false
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:
@@ -278,7 +285,8 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 // Changed returns the segments that have changed since the previous call, as a bit set.
 func (r *Records) Changed() uint64 { return r.c.recorded.Swap(0) }
 
-// Save packs all records of the given segments into batches of at most max bytes, and passes each batch to emit.
+// Save packs all records of the given segments into batches of at most max bytes, and passes each
+// batch to emit.
 func (r *Records) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	var wanted [Segments]bool
 	var packers [Segments]ledger.Packer

@@ -1,5 +1,6 @@
-// Package plan stores operators' settings for customers: plans, blocks, overrides, top-ups and erasures. It knows only the names of plans.
-// Their capacities and rates are defined in the set of limits. Package node/internal/account/ledger defines the records and how they merge.
+// Package plan stores operators' settings for customers: plans, blocks, overrides, top-ups and
+// erasures. It knows only the names of plans. Their capacities and rates are defined in the set of
+// limits. Package node/internal/account/ledger defines the records and how they merge.
 //
 //	customers.go   the table of accounts
 //	lookup.go      reading one account
@@ -28,7 +29,8 @@ import (
 	"github.com/openclaw/edge/node/items"
 )
 
-// Customers holds the accounts, grants (top-ups) and erasures that a node knows. It is safe for concurrent use.
+// Customers holds the accounts, grants (top-ups) and erasures that a node knows. It is safe for
+// concurrent use.
 type Customers struct {
 	Config
 	changes      atomic.Uint32 // see Changes
@@ -73,14 +75,16 @@ type Config struct {
 	Logger  *slog.Logger
 	Dropped *dropped.Recorder
 
-	// Steady advances the clock of strict limits to at least the given reading, and returns the clock's current reading. It may be nil.
+	// Steady advances the clock of strict limits to at least the given reading, and returns the
+	// clock's current reading. It may be nil.
 	Steady func(least crdt.Instant) crdt.Instant
-	// OnlyHashed reports whether all limits that use the named key store only the hashes of its values. It must not call Customers, and may be nil.
+	// OnlyHashed reports whether all limits that use the named key store only the hashes of its
+	// values. It must not call Customers, and may be nil.
 	OnlyHashed func(key string) bool
 }
 
-// These constants limit how many records a node accepts from operators. From peers and stores, it accepts 25% more customers and
-// grants, and twice as many tombstones.
+// These constants limit how many records a node accepts from operators. From peers and stores, it
+// accepts 25% more customers and grants, and twice as many tombstones.
 const (
 	Most           = 1_000_000 // customers with a plan, a block or an override, at some 250 bytes each
 	MostGrants     = 2_000_000
@@ -102,7 +106,8 @@ type customer struct {
 	isHash        bool
 }
 
-// terms is the additional state of an account that has an expiry, or blocks a network. See Customers.Tick.
+// terms is the additional state of an account that has an expiry, or blocks a network. See
+// Customers.Tick.
 type terms struct {
 	ledger.Terms            // of the block
 	ended        bool       // the block has expired
@@ -121,7 +126,8 @@ func (e *customer) legacy() *crdt.Customer {
 	return &c
 }
 
-// account returns the entry as the record that is replicated. That record still includes a block or overrides that have expired.
+// account returns the entry as the record that is replicated. That record still includes a block or
+// overrides that have expired.
 func (e *customer) account() ledger.Account {
 	a := ledger.Account{
 		Name:    e.Name,
@@ -170,7 +176,8 @@ func New(cfg Config) *Customers {
 	}
 }
 
-// put stores an account in the given row of the table, or in a new row if that is 0. It returns the row. Caller holds the lock.
+// put stores an account in the given row of the table, or in a new row if that is 0. It returns the
+// row. Caller holds the lock.
 func (c *Customers) put(row uint32, a *ledger.Account) uint32 {
 	switch n := len(c.free); {
 	case row != 0:
@@ -210,7 +217,8 @@ func (c *Customers) put(row uint32, a *ledger.Account) uint32 {
 	return row
 }
 
-// enter adds an entry to the count of live accounts, and its block to the indexes. Caller holds the lock.
+// enter adds an entry to the count of live accounts, and its block to the indexes. Caller holds the
+// lock.
 func (c *Customers) enter(e *customer) {
 	if e.terms != nil {
 		c.schedule(e)
@@ -233,14 +241,16 @@ func (c *Customers) leave(e *customer) {
 	}
 }
 
-// identities returns the two identities under which the customer with this name is indexed. They differ only if the value looks like a hash:
-// the first then treats it as a hash, and the second as a plain value.
+// identities returns the two identities under which the customer with this name is indexed. They
+// differ only if the value looks like a hash: the first then treats it as a hash, and the second as
+// a plain value.
 func identities(name string) [2]ledger.Who {
 	key, value, _ := strings.Cut(name, "=")
 	return [2]ledger.Who{ledger.WhoIs(key, value), ledger.Hashed(key, value)}
 }
 
-// release removes an entry from the counts and indexes before it is overwritten, and marks its segment as changed. Caller holds the lock.
+// release removes an entry from the counts and indexes before it is overwritten, and marks its
+// segment as changed. Caller holds the lock.
 func (c *Customers) release(e *customer) {
 	c.leave(e)
 	if e.Name != "" {
@@ -253,13 +263,15 @@ func (c *Customers) noteAccount(e *customer) {
 	c.note(e.segment)
 }
 
-// note marks a snapshot segment of Records as changed, and invalidates cached lookups. It must be called after every change of a record.
+// note marks a snapshot segment of Records as changed, and invalidates cached lookups. It must be
+// called after every change of a record.
 func (c *Customers) note(segment uint8) {
 	c.recorded.Or(1 << segment)
 	c.Invalidate()
 }
 
-// remove deletes the account at an index of the table, and frees the index for reuse. Caller holds the lock.
+// remove deletes the account at an index of the table, and frees the index for reuse. Caller holds
+// the lock.
 func (c *Customers) remove(row uint32) {
 	e := c.table.All[row]
 	for _, who := range c.identitiesAt(row) {
@@ -273,7 +285,8 @@ func (c *Customers) remove(row uint32) {
 	*e, c.free = customer{}, append(c.free, row)
 }
 
-// ID returns the number that identifies a plan name in this process, and assigns one if necessary. It returns 0 if the process has seen too many names.
+// ID returns the number that identifies a plan name in this process, and assigns one if necessary.
+// It returns 0 if the process has seen too many names.
 func (c *Customers) ID(plan string) uint16 {
 	c.table.Lock()
 	defer c.table.Unlock()

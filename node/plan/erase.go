@@ -16,14 +16,15 @@ type erasure struct {
 
 func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
 
-// Erase discards the accounts of a customer, who may be known under several values, and returns the tombstones. The tombstones cover everything up to
-// the given stamp, or up to the accounts' latest write if that is later. The customer's top-ups are discarded by the next Purge.
+// Erase discards the accounts of a customer, who may be known under several values, and returns the
+// tombstones. The tombstones cover everything up to the given stamp, or up to the accounts' latest
+// write if that is later. The customer's top-ups are discarded by the next Purge.
 func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt.Readings) (all []ledger.Erasure) {
 	return Erase(c, key, values, ledger.Erasure{At: at, Clock: clock})
 }
 
-// Erase is like Customers.Erase, but copies the tombstones from a template, and fills in their fields Who and Steady. It is for use within this
-// module.
+// Erase is like Customers.Erase, but copies the tombstones from a template, and fills in their
+// fields Who and Steady. It is for use within this module.
 func Erase(c *Customers, key string, values []string, template ledger.Erasure) (all []ledger.Erasure) {
 	at := template.At
 	c.table.Lock()
@@ -68,8 +69,8 @@ func (c *Customers) steady(least crdt.Instant) crdt.Instant {
 	return c.Steady(least)
 }
 
-// mergeErasure merges a tombstone and drops the account data that it covers. If the tombstone changed, it returns its item ID and true.
-// Caller holds the lock.
+// mergeErasure merges a tombstone and drops the account data that it covers. If the tombstone
+// changed, it returns its item ID and true. Caller holds the lock.
 func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool) {
 	e := c.erasures.get(in.Who)
 	switch {
@@ -109,8 +110,8 @@ func RequestPurge(c *Customers) {
 	}
 }
 
-// refusesTombstone reports whether a new tombstone must be dropped because the table has twice the maximum, and records the drop. This
-// bounds memory between two calls of Expire.
+// refusesTombstone reports whether a new tombstone must be dropped because the table has twice the
+// maximum, and records the drop. This bounds memory between two calls of Expire.
 func (c *Customers) refusesTombstone() bool {
 	full := c.tombstones() >= 2*c.mostTombstones
 	if full {
@@ -119,8 +120,8 @@ func (c *Customers) refusesTombstone() bool {
 	return full
 }
 
-// shrink stores an account from which a plan, a block or overrides have been dropped. If nothing is left, it removes the account from the table.
-// Caller holds the lock.
+// shrink stores an account from which a plan, a block or overrides have been dropped. If nothing is
+// left, it removes the account from the table. Caller holds the lock.
 func (c *Customers) shrink(row uint32, a *ledger.Account) {
 	if a.Changed() == 0 {
 		c.remove(row)
@@ -135,7 +136,8 @@ func (c *Customers) HasErased() bool { return c.hasErased.Load() }
 // ErasureCount grows whenever a tombstone arrives.
 func (c *Customers) ErasureCount() uint64 { return c.erasureCount.Load() }
 
-// NewErasure returns a channel that receives a value after a tombstone has arrived, and after RequestPurge.
+// NewErasure returns a channel that receives a value after a tombstone has arrived, and after
+// RequestPurge.
 func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }
 
 // Erasure returns a customer's tombstone. Its At is 0 if there is none.
@@ -159,7 +161,8 @@ func ErasureByTag(c *Customers, tag uint64) ledger.Erasure {
 	return ledger.Erasure{}
 }
 
-// erasedAt returns the stamp of the latest erasure of any of these customers, or 0. Caller holds the lock.
+// erasedAt returns the stamp of the latest erasure of any of these customers, or 0. Caller holds
+// the lock.
 func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 	for _, who := range whos {
 		if e := c.erasures.get(who); e != nil {
@@ -169,7 +172,8 @@ func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 	return at
 }
 
-// appendErasures appends the tombstones of these customers, which are valid while the caller holds the lock.
+// appendErasures appends the tombstones of these customers, which are valid while the caller holds
+// the lock.
 func (c *Customers) appendErasures(records []ledger.Record, whos ...ledger.Who) []ledger.Record {
 	for _, who := range whos {
 		if e := c.erasures.get(who); e != nil {
@@ -179,8 +183,9 @@ func (c *Customers) appendErasures(records []ledger.Record, whos ...ledger.Who) 
 	return records
 }
 
-// Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made.
-// c retains keysOf to check grants that arrive later. keysOf must not call c.
+// Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which
+// may have changed since a grant was made. c retains keysOf to check grants that arrive later.
+// keysOf must not call c.
 func (c *Customers) Purge(keysOf func(limit string) []string) {
 	c.table.Lock()
 	c.keysOf = keysOf
@@ -197,8 +202,9 @@ func (c *Customers) Purge(keysOf func(limit string) []string) {
 	})
 }
 
-// SetRenames sets the function that decides whether an erasure under the present name of a key part covers a grant that was made under another
-// name. Without it, every such erasure does. isRename must not call c. SetRenames is for use within this module.
+// SetRenames sets the function that decides whether an erasure under the present name of a key part
+// covers a grant that was made under another name. Without it, every such erasure does. isRename
+// must not call c. SetRenames is for use within this module.
 func SetRenames(c *Customers, isRename func(g *ledger.Grant, part int, erasedIn ledger.Sources) bool) {
 	c.table.Lock()
 	defer c.table.Unlock()
@@ -222,8 +228,8 @@ func (c *Customers) removeGrants(remove func(*grant) bool) {
 	})
 }
 
-// Expire removes old tombstones and expired grants. An expired grant is kept while inUse returns true for it, because a config change may
-// have made its limit's window longer. inUse must not call c.
+// Expire removes old tombstones and expired grants. An expired grant is kept while inUse returns
+// true for it, because a config change may have made its limit's window longer. inUse must not call c.
 func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	now := c.Now()
 	c.removeGrants(func(g *grant) bool { return g.Until < now.Unix() && !inUse(g.Limit, g.Window) })
@@ -253,7 +259,8 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	}
 }
 
-// dropTombstones removes the tombstones up to and including the given stamp, and returns how many entries that freed.
+// dropTombstones removes the tombstones up to and including the given stamp, and returns how many
+// entries that freed.
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, func() int { return len(c.table.All) }, true, func(row uint32) bool {
 		before, until := len(c.free), until

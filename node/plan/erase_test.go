@@ -16,7 +16,8 @@ var welcome = ledger.GrantName{Limit: "daily", Key: "acme", ID: "welcome"}
 
 func keyedByOrg(string) []string { return []string{"org"} }
 
-// randomWrite returns a grant or an account of org=acme. The grant may be from a time when the limit's key had another name.
+// randomWrite returns a grant or an account of org=acme. The grant may be from a time when the
+// limit's key had another name.
 func randomWrite(random *rand.Rand, at crdt.Stamp) ledger.Record {
 	if random.IntN(2) == 0 {
 		return &ledger.Grant{GrantName: welcome, Owners: Owners([]string{"org", "team"}[random.IntN(2):][:1], "acme"), At: at,
@@ -110,8 +111,8 @@ func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
 	}
 }
 
-// A top-up that is made after an erasure must follow the erasure's tombstone in a batch. Without the tombstone, an older release would merge it with
-// an erased top-up of the same name.
+// A top-up that is made after an erasure must follow the erasure's tombstone in a batch. Without
+// the tombstone, an older release would merge it with an erased top-up of the same name.
 func TestAGrantIsSentAndSavedBehindItsTombstone(t *testing.T) {
 	n := newRecordsNode()
 	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
@@ -145,8 +146,8 @@ func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
 	}
 }
 
-// The account's name contains a secret that looks like a hash. Only the erasure's tombstone tells the receiver to replace that name, so the tombstone
-// must arrive first.
+// The account's name contains a secret that looks like a hash. Only the erasure's tombstone tells
+// the receiver to replace that name, so the tombstone must arrive first.
 func TestAnAccountIsSentBehindItsTombstone(t *testing.T) {
 	const secret = "00000000000000000000000000000001"
 	hash := string(api.AppendHash(nil, secret))
@@ -200,8 +201,9 @@ func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 	}
 }
 
-// A customer whose value is a hash, and one whose value is the hash of that hash, must stay separate. The merge order varies, because a node loads
-// the segments of the legacy and the current format concurrently.
+// A customer whose value is a hash, and one whose value is the hash of that hash, must stay
+// separate. The merge order varies, because a node loads the segments of the legacy and the current
+// format concurrently.
 func TestAHashAndItsHashStayTwoAccountsInAnyMergeOrder(t *testing.T) {
 	for seed := range uint64(300) {
 		random, n := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()

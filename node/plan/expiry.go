@@ -7,9 +7,10 @@ import (
 	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
-// A block with an expiry ends without a write, because lookups compare its expiry with the wall clock. Tick then invalidates the lookups
-// that buckets have cached, and marks the block as ended, so that its entry counts as a tombstone. An override expires only through Tick, so
-// that a take does not have to read the clock.
+// A block with an expiry ends without a write, because lookups compare its expiry with the wall
+// clock. Tick then invalidates the lookups that buckets have cached, and marks the block as ended,
+// so that its entry counts as a tombstone. An override expires only through Tick, so that a take
+// does not have to read the clock.
 
 // When many expiries are due at once, these bound how long Tick holds the lock, and how long it takes.
 const (
@@ -17,8 +18,8 @@ const (
 	locksPerTick = 32
 )
 
-// Tick processes the blocks and overrides that have expired, and restores them if the clock was set back. The node calls it on every tick. It must
-// not be called concurrently.
+// Tick processes the blocks and overrides that have expired, and restores them if the clock was set
+// back. The node calls it on every tick. It must not be called concurrently.
 func (c *Customers) Tick() {
 	next, last := crdt.Stamp(c.nextEnd.Load()), crdt.Stamp(c.lastEnd.Load())
 	if next == 0 && last == 0 {
@@ -32,7 +33,8 @@ func (c *Customers) Tick() {
 	}
 }
 
-// endDue marks expired blocks and overrides as ended. It handles at most endsPerLock*locksPerTick entries, and leaves the rest for the next Tick.
+// endDue marks expired blocks and overrides as ended. It handles at most endsPerLock*locksPerTick
+// entries, and leaves the rest for the next Tick.
 func (c *Customers) endDue(now crdt.Stamp) {
 	for i, more := 0, true; more && i < locksPerTick; i++ {
 		c.table.Lock()
@@ -49,7 +51,8 @@ func (c *Customers) endDue(now crdt.Stamp) {
 // HasExpired reports whether any block or override has ended since the node started. It takes no lock.
 func (c *Customers) HasExpired() bool { return c.lastEnd.Load() != 0 }
 
-// resume restores the blocks and overrides that were marked as ended but are valid again, because the clock has been set back.
+// resume restores the blocks and overrides that were marked as ended but are valid again, because
+// the clock has been set back.
 func (c *Customers) resume() {
 	c.lastEnd.Store(0)
 	c.walk(1, func() int { return len(c.table.All) }, true, func(row uint32) bool {
@@ -88,7 +91,8 @@ func (c *Customers) isSetNow(a ledger.Account) bool {
 	return a.IsSet()
 }
 
-// schedule marks an entry's expired block and overrides as ended, and adds the entry to the heap if it has a future expiry. Caller holds the lock.
+// schedule marks an entry's expired block and overrides as ended, and adds the entry to the heap if
+// it has a future expiry. Caller holds the lock.
 func (c *Customers) schedule(e *customer) {
 	t, now := e.terms, crdt.StampAt(c.Now())
 	t.ended = t.Ended(now)

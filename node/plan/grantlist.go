@@ -2,7 +2,8 @@ package plan
 
 import "github.com/openclaw/edge/node/internal/account/ledger"
 
-// grantLists maps each limit and key to the head of a linked list of its grants, so that listing one bucket's grants does not scan all grants.
+// grantLists maps each limit and key to the head of a linked list of its grants, so that listing
+// one bucket's grants does not scan all grants.
 type grantLists map[[2]string]*grant
 
 func (l grantLists) add(name ledger.GrantName, g *grant) {
@@ -28,7 +29,8 @@ func (l grantLists) remove(g *grant) {
 	}
 }
 
-// GrantsOf returns the grants of a bucket in all windows, in no order. It is for use within this module.
+// GrantsOf returns the grants of a bucket in all windows, in no order. It is for use within this
+// module.
 func GrantsOf(c *Customers, limit, key string) (all []ledger.Grant) {
 	c.table.RLock()
 	defer c.table.RUnlock()

@@ -19,7 +19,8 @@ type grant struct {
 	segment      uint8
 }
 
-// copies returns the versions of a top-up that were written at different times (see ledger.Copies), in a new slice. g may be nil.
+// copies returns the versions of a top-up that were written at different times (see ledger.Copies),
+// in a new slice. g may be nil.
 func (g *grant) copies() ledger.Copies {
 	switch {
 	case g == nil:
@@ -30,14 +31,15 @@ func (g *grant) copies() ledger.Copies {
 	return slices.Clone(*g.apart)
 }
 
-// grantedTo identifies a bucket in one window. Grants, the records of top-ups, are summed per grantedTo.
+// grantedTo identifies a bucket in one window. Grants, the records of top-ups, are summed per
+// grantedTo.
 type grantedTo struct {
 	limit, key string
 	window     uint32
 }
 
-// maxGranted caps the sum of a bucket's grants. A node accepts top-ups only up to crdt.MaxCapacity, but the sum can be higher after each
-// side of a partition has accepted that much.
+// maxGranted caps the sum of a bucket's grants. A node accepts top-ups only up to crdt.MaxCapacity,
+// but the sum can be higher after each side of a partition has accepted that much.
 const maxGranted = 16 * crdt.MaxCapacity
 
 // Granted returns the sum of the grants for a bucket in one window.
@@ -76,7 +78,8 @@ func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 	return ledger.Grant{}, false
 }
 
-// GrantBatch encodes a grant (a top-up) as a batch of Records. It returns nil if the grant is unknown. It is for use within this module.
+// GrantBatch encodes a grant (a top-up) as a batch of Records. It returns nil if the grant is
+// unknown. It is for use within this module.
 func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -87,9 +90,10 @@ func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	return p.Take(nil)
 }
 
-// appendGrant appends the erasure tombstones of the customers in a grant's key, followed by the grant's copies (see ledger.Copies). In this order,
-// the receiver discards an erased copy before it merges a later one, even if it runs a release that does not store copies separately. The records are
-// valid while the caller holds the lock.
+// appendGrant appends the erasure tombstones of the customers in a grant's key, followed by the
+// grant's copies (see ledger.Copies). In this order, the receiver discards an erased copy before it
+// merges a later one, even if it runs a release that does not store copies separately. The records
+// are valid while the caller holds the lock.
 func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
 	records = c.appendErasures(records, g.Owners...)
 	if g.apart == nil {
@@ -101,7 +105,8 @@ func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Reco
 	return records
 }
 
-// WriteGrant stores a new grant and sets its stamp. If g.Revoked is set, it instead revokes an existing grant, which Grant must have returned.
+// WriteGrant stores a new grant and sets its stamp. If g.Revoked is set, it instead revokes an
+// existing grant, which Grant must have returned.
 func (c *Customers) WriteGrant(g *ledger.Grant) error {
 	now := crdt.StampAt(c.Now())
 	c.table.Lock()
@@ -115,7 +120,8 @@ func (c *Customers) WriteGrant(g *ledger.Grant) error {
 	return err
 }
 
-// StageGrant returns the batch of Records that has the effect of WriteGrant, and changes nothing. It is for use within this module.
+// StageGrant returns the batch of Records that has the effect of WriteGrant, and changes nothing.
+// It is for use within this module.
 func StageGrant(c *Customers, g *ledger.Grant) ([]byte, error) {
 	now := crdt.StampAt(c.Now())
 	c.table.RLock()
@@ -133,7 +139,8 @@ func StageGrant(c *Customers, g *ledger.Grant) ([]byte, error) {
 	return p.Take(nil), nil
 }
 
-// copiesToWrite returns the copies that WriteGrant has to merge to store or revoke g. Caller holds the lock.
+// copiesToWrite returns the copies that WriteGrant has to merge to store or revoke g. Caller holds
+// the lock.
 func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copies, error) {
 	known := c.grants.get(g.GrantName)
 	if g.Revoked {
@@ -151,8 +158,8 @@ func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copie
 	return ledger.Copies{*g}, nil
 }
 
-// grantErasedAt returns the latest erasure of any customer in a grant's key. If the limit's key was renamed since, as from org to team, it checks the
-// customers under both names. Caller holds the lock.
+// grantErasedAt returns the latest erasure of any customer in a grant's key. If the limit's key was
+// renamed since, as from org to team, it checks the customers under both names. Caller holds the lock.
 func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	at := c.erasedAt(g.Owners...)
 	if c.keysOf == nil || !c.HasErased() {
@@ -166,12 +173,14 @@ func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
 	return at
 }
 
-// unerased returns the copies of g that no erasure covers. g can still have erased copies if Purge has not run yet. g may be nil. Caller holds the lock.
+// unerased returns the copies of g that no erasure covers. g can still have erased copies if Purge
+// has not run yet. g may be nil. Caller holds the lock.
 func (c *Customers) unerased(g *grant) ledger.Copies {
 	return slices.DeleteFunc(g.copies(), func(g ledger.Grant) bool { return g.At <= c.grantErasedAt(&g) })
 }
 
-// mergeGrant merges a copy of a grant. If the grant changed, it returns its item ID and true. Caller holds the lock.
+// mergeGrant merges a copy of a grant. If the grant changed, it returns its item ID and true.
+// Caller holds the lock.
 func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 	if in.At <= c.grantErasedAt(in) {
 		c.recorded.Or(1 << segment(in.Key)) // a store may still hold the erased grant, so save the segment again
@@ -207,7 +216,8 @@ func (c *Customers) setCopies(g *grant, copies ledger.Copies) {
 	c.note(g.segment)
 }
 
-// count adds a grant to its bucket's granted or revoked sum if sign is 1, and subtracts it if sign is -1.
+// count adds a grant to its bucket's granted or revoked sum if sign is 1, and subtracts it if sign
+// is -1.
 func (c *Customers) count(g *grant, sign crdt.Milli) {
 	to := grantedTo{g.Limit, g.Key, g.Window}
 	if c.granted[to] += sign * g.Counts(); c.granted[to] == 0 {

@@ -15,8 +15,9 @@ import (
 // Since is the first gossip.Version that replicates customers' plans.
 const Since = peerapi.PlansSince
 
-// Values exposes the plans and blocks of Records as a replica.Collection in the legacy format, which nodes with a gossip version below RecordsSince
-// use. Loading it migrates data from that format. It is still saved, so that a node that is rolled back finds the plans and blocks.
+// Values exposes the plans and blocks of Records as a replica.Collection in the legacy format,
+// which nodes with a gossip version below RecordsSince use. Loading it migrates data from that
+// format. It is still saved, so that a node that is rolled back finds the plans and blocks.
 type Values struct {
 	*items.Table[customer]
 	c      *Customers
@@ -26,8 +27,8 @@ type Values struct {
 // Values returns the collection of the plans and blocks in c, in the legacy format.
 func (c *Customers) Values() *Values { return &Values{Table: &c.table, c: c} }
 
-// Pack appends a batch of at most max bytes to dst, with as many of the first customers in ids as fit, but at least one. It returns the
-// number of IDs that it covered.
+// Pack appends a batch of at most max bytes to dst, with as many of the first customers in ids as
+// fit, but at least one. It returns the number of IDs that it covered.
 func (v *Values) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 	covered := v.Lead(ids, func(e *customer) bool { return e.At == 0 || v.packer.Add(e.legacy(), max) })
 	return v.packer.Take(dst), covered
@@ -54,8 +55,9 @@ func (v *Values) join(batch []byte, learnt func(id uint32)) error {
 	})
 }
 
-// Sums passes hashes of the name and the state of every customer to the callback, so that nodes can compare their customers. The state is 0 for customers that
-// have changed within Config.Quiet, because gossip may still be delivering those.
+// Sums passes hashes of the name and the state of every customer to the callback, so that nodes can
+// compare their customers. The state is 0 for customers that have changed within Config.Quiet,
+// because gossip may still be delivering those.
 func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
 	now := v.c.Local()
 	v.Walk(func(row uint32, e *customer) {
@@ -71,7 +73,8 @@ func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64))
 // Changed returns the segments that have changed since the previous call, as a bit set.
 func (v *Values) Changed() uint64 { return v.c.changed.Swap(0) }
 
-// Save packs all customers of the given segments into batches of at most max bytes, and passes each batch to emit.
+// Save packs all customers of the given segments into batches of at most max bytes, and passes each
+// batch to emit.
 func (v *Values) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	for _, segment := range which {
 		var p crdt.CustomerPacker

@@ -30,8 +30,9 @@ func (c *Customers) PerPlan() map[string]int {
 	return counts
 }
 
-// Page lists the customers that have a plan or a block. The parameter from is the table index at which to start, and most is the page size. The
-// result next is the index at which to continue, or 0 if there are no more.
+// Page lists the customers that have a plan or a block. The parameter from is the table index at
+// which to start, and most is the page size. The result next is the index at which to continue, or
+// 0 if there are no more.
 func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint32) {
 	accounts, next := c.Select(from, most, func(a *ledger.Account) bool { return a.Plan.Value != "" || a.Block.Value != "" })
 	for i := range accounts {
@@ -40,7 +41,8 @@ func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint
 	return page, next
 }
 
-// Select is like Page, but returns the accounts that have a plan, a block or an override and for which keep returns true. keep must not call c.
+// Select is like Page, but returns the accounts that have a plan, a block or an override and for
+// which keep returns true. keep must not call c.
 func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) bool) (page []ledger.Account, next uint32) {
 	var a ledger.Account
 	next = c.walk(from, func() int { return len(c.table.All) }, false, func(row uint32) bool {
@@ -57,8 +59,9 @@ func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) boo
 	return page, next
 }
 
-// walk calls visit for each table index in the range [from, end()). It holds the lock, exclusively if the parameter writes is true, and releases it
-// briefly after every 256 indexes. It returns the index for which visit returned false, or 0.
+// walk calls visit for each table index in the range [from, end()). It holds the lock, exclusively
+// if the parameter writes is true, and releases it briefly after every 256 indexes. It returns the
+// index for which visit returned false, or 0.
 func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(row uint32) bool) uint32 {
 	const atOnce = 256
 	lock := c.table.RLocker()

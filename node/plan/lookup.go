@@ -24,19 +24,20 @@ const (
 	HadOverride // the customer has an override that has expired
 )
 
-// Changes returns a counter that changes whenever a record changes. Callers may cache the results of lookups while it stays the same. It is
-// 0 until there is a record.
+// Changes returns a counter that changes whenever a record changes. Callers may cache the results
+// of lookups while it stays the same. It is 0 until there is a record.
 func (c *Customers) Changes() uint32 { return c.changes.Load() }
 
-// Invalidate advances Changes, so that callers discard their cached lookups. Call it when the definitions of the plans have changed.
+// Invalidate advances Changes, so that callers discard their cached lookups. Call it when the
+// definitions of the plans have changed.
 func (c *Customers) Invalidate() {
 	if c.changes.Add(1) == 0 {
 		c.changes.Add(1)
 	}
 }
 
-// Of returns the Standing of the customer key=value, where value is normalized as limits count it. It does not consider blocked networks;
-// see NetworkBlock.
+// Of returns the Standing of the customer key=value, where value is normalized as limits count it.
+// It does not consider blocked networks; see NetworkBlock.
 func (c *Customers) Of(key, value string) (s Standing) {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()
@@ -59,7 +60,8 @@ func (c *Customers) Of(key, value string) (s Standing) {
 	return s
 }
 
-// Override returns a customer's override of a limit, even if it has expired, and the time against which to check its expiry. It does not allocate.
+// Override returns a customer's override of a limit, even if it has expired, and the time against
+// which to check its expiry. It does not allocate.
 func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf crdt.Stamp) {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()
@@ -92,7 +94,8 @@ func summary(a *ledger.Account) crdt.Customer {
 	return c
 }
 
-// current returns an entry's account, in which an expired block or override appears as removed. Caller holds the lock.
+// current returns an entry's account, in which an expired block or override appears as removed.
+// Caller holds the lock.
 func (c *Customers) current(e *customer) ledger.Account {
 	a := e.account()
 	if !c.isBlocked(e) {
@@ -105,7 +108,8 @@ func (c *Customers) current(e *customer) ledger.Account {
 	return a
 }
 
-// Account returns all that is known of a customer. A block or an override that has ended appears as removed.
+// Account returns all that is known of a customer. A block or an override that has ended appears as
+// removed.
 func (c *Customers) Account(key, value string) ledger.Account {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()

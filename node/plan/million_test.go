@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// This test measures the size of customers in memory, in the stores and on the wire. With OPENCLAW_LONG=1 it uses a million customers. Run
-// it with -v to see the sizes.
+// This test measures the size of customers in memory, in the stores and on the wire. With
+// OPENCLAW_LONG=1 it uses a million customers. Run it with -v to see the sizes.
 func TestAMillionCustomers(t *testing.T) {
 	customers := 10_000
 	if seeds.Long() {

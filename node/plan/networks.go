@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// networkIndex finds the blocked addresses and networks for one key name, such as ip. It has every blocked value that is an address or a network,
-// regardless of the prefix length that limits use for their keys, because a config edit can change that length. A lookup costs one map access for
+// networkIndex finds the blocked addresses and networks for one key name, such as ip. It has every
+// blocked value that is an address or a network, regardless of the prefix length that limits use
+// for their keys, because a config edit can change that length. A lookup costs one map access for
 // each prefix length in use, however many entries there are.
 type networkIndex struct {
 	key     string
@@ -26,7 +27,8 @@ type networks struct {
 	stale   bool            // Customers.lengths is out of date
 }
 
-// keyLengths has the range of the prefix lengths in a networkIndex, by family. Both ends are 0 for a family without entries.
+// keyLengths has the range of the prefix lengths in a networkIndex, by family. Both ends are 0 for
+// a family without entries.
 type keyLengths struct {
 	key               string
 	shortest, longest [2]int
@@ -39,11 +41,13 @@ func family(isIPv6 bool) int {
 	return 0
 }
 
-// HasBlockedNetworks reports whether any block is marked as covering a whole network (ledger.Terms.Network). It takes no lock.
+// HasBlockedNetworks reports whether any block is marked as covering a whole network
+// (ledger.Terms.Network). It takes no lock.
 func (c *Customers) HasBlockedNetworks() bool { return c.hasNetworks.Load() }
 
-// NetworkBlock returns the smallest blocked network that contains a key's value, which is an address or a network as limits count it. The result
-// has only Name and Blocked, and is zero if there is no such network. It allocates nothing for a valid value.
+// NetworkBlock returns the smallest blocked network that contains a key's value, which is an
+// address or a network as limits count it. The result has only Name and Blocked, and is zero if
+// there is no such network. It allocates nothing for a valid value.
 func (c *Customers) NetworkBlock(name, value string) crdt.Customer {
 	if !c.HasBlockedNetworks() {
 		return crdt.Customer{}
@@ -51,8 +55,9 @@ func (c *Customers) NetworkBlock(name, value string) crdt.Customer {
 	return c.SmallestBlock(name, key.ParseNetwork(value), func(_ int, isNetwork bool) bool { return isNetwork })
 }
 
-// BlockedLengths returns the shortest and the longest prefix length among the blocked addresses and networks of a key in one address
-// family, or zeros if there are none. It takes no lock, and is for use within this module.
+// BlockedLengths returns the shortest and the longest prefix length among the blocked addresses and
+// networks of a key in one address family, or zeros if there are none. It takes no lock, and is for
+// use within this module.
 func (c *Customers) BlockedLengths(name string, isIPv6 bool) (shortest, longest int) {
 	all := c.lengths.Load()
 	if all == nil {
@@ -66,8 +71,9 @@ func (c *Customers) BlockedLengths(name string, isIPv6 bool) (shortest, longest 
 	return 0, 0
 }
 
-// SmallestBlock is like NetworkBlock, but considers all blocks of addresses and networks that the function applies accepts. That function receives
-// the block's prefix length and its ledger.Terms.Network, and must not call c. SmallestBlock is for use within this module.
+// SmallestBlock is like NetworkBlock, but considers all blocks of addresses and networks that the
+// function applies accepts. That function receives the block's prefix length and its
+// ledger.Terms.Network, and must not call c. SmallestBlock is for use within this module.
 func (c *Customers) SmallestBlock(name string, client netip.Prefix, applies func(bits int, isNetwork bool) bool) crdt.Customer {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -146,8 +152,9 @@ func (n *networks) count(index *networkIndex, network netip.Prefix, e *customer,
 	}
 }
 
-// publishNetworks updates what lookups read without the lock, and drops empty indexes. Call it only after a change of an entry is complete.
-// Otherwise a concurrent lookup could see no blocks, and allow a client whose block is only being replaced. Caller holds the lock.
+// publishNetworks updates what lookups read without the lock, and drops empty indexes. Call it only
+// after a change of an entry is complete. Otherwise a concurrent lookup could see no blocks, and
+// allow a client whose block is only being replaced. Caller holds the lock.
 func (c *Customers) publishNetworks() {
 	n := &c.networks
 	if has := n.marked > 0; has != c.hasNetworks.Load() {

@@ -53,8 +53,8 @@ func (n *node) want(t testing.TB, value, plan string) {
 	}
 }
 
-// Customers reach other nodes through incremental gossip, a full sync, an audit (a comparison of hashes), and the stores. A plan that was removed
-// must not come back.
+// Customers reach other nodes through incremental gossip, a full sync, an audit (a comparison of
+// hashes), and the stores. A plan that was removed must not come back.
 func TestCustomersReachOtherNodesAndStores(t *testing.T) {
 	a, b, c := newNode(), newNode(), newNode()
 	for i := range 300 {
@@ -85,7 +85,8 @@ func TestCustomersReachOtherNodesAndStores(t *testing.T) {
 	a.want(t, "o8", "scale")
 }
 
-// Two operators change one customer on opposite sides of a partition. The later change wins on both sides, and the log names the change that lost.
+// Two operators change one customer on opposite sides of a partition. The later change wins on both
+// sides, and the log names the change that lost.
 func TestTheLogNamesAChangeThatIsLost(t *testing.T) {
 	a, b := newNode(), newNode()
 	a.set(t, "acme", "free")
@@ -102,7 +103,8 @@ func TestTheLogNamesAChangeThatIsLost(t *testing.T) {
 	}
 }
 
-// A limit may know only the hash of a customer's value, as for an API key, or for a value that was too long for a bucket key.
+// A limit may know only the hash of a customer's value, as for an API key, or for a value that was
+// too long for a bucket key.
 func TestACustomerIsFoundByItsHash(t *testing.T) {
 	n := newNode()
 	n.set(t, "acme", "pro")

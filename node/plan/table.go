@@ -1,7 +1,7 @@
 package plan
 
-// keyed holds records that can be looked up by key or by row. A row is an index in all, which gossip uses as the record's number. The
-// zero value is empty.
+// keyed holds records that can be looked up by key or by row. A row is an index in all, which
+// gossip uses as the record's number. The zero value is empty.
 type keyed[K comparable, T any] struct {
 	all  []*T // indexed by row; nil for a free row; row 0 is never used
 	rows map[K]uint32

@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
-// Set passes a customer's current plan and block to the function change, stores the values that the function returns, and returns the updated
-// customer. It writes only the values that differ. Unlike the node's API, it neither waits for the disk nor forgives usage on a downgrade.
+// Set passes a customer's current plan and block to the function change, stores the values that the
+// function returns, and returns the updated customer. It writes only the values that differ. Unlike
+// the node's API, it neither waits for the disk nor forgives usage on a downgrade.
 func (c *Customers) Set(key, value string, change func(plan, blocked string) (string, string)) (crdt.Customer, error) {
 	was, u := c.Look(key, value), ledger.Update{Key: key, Value: value}
 	plan, blocked := change(was.Plan, was.Blocked)
@@ -38,8 +39,9 @@ func CheckName(key, value string) error {
 	return nil
 }
 
-// Write applies updates in order. For each, it passes the callback an account that holds only the values that the update has set. If the table has no
-// room for all updates, it applies none. The names must have passed CheckName. The callback must not keep its argument.
+// Write applies updates in order. For each, it passes the callback an account that holds only the
+// values that the update has set. If the table has no room for all updates, it applies none. The
+// names must have passed CheckName. The callback must not keep its argument.
 func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)) error {
 	if err := c.checkRoom(updates); err != nil {
 		return err
@@ -56,11 +58,13 @@ func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)
 	return nil
 }
 
-// writeBatch is how many updates are applied per acquisition of the lock. It bounds how long decisions are blocked.
+// writeBatch is how many updates are applied per acquisition of the lock. It bounds how long
+// decisions are blocked.
 const writeBatch = 32
 
-// reserve grows the index in advance of a write that is much larger than the table, so that the index is not rehashed repeatedly. It leaves
-// a larger index alone, because copying that would block takes for too long.
+// reserve grows the index in advance of a write that is much larger than the table, so that the
+// index is not rehashed repeatedly. It leaves a larger index alone, because copying that would
+// block takes for too long.
 func (c *Customers) reserve(more int) {
 	c.table.RLock()
 	held := len(c.rows)
@@ -75,8 +79,8 @@ func (c *Customers) reserve(more int) {
 	c.rows = rows
 }
 
-// checkRoom returns an error if updates would add more customers than the table has room for. Customers that the same updates remove do not
-// count as free room until the next write.
+// checkRoom returns an error if updates would add more customers than the table has room for.
+// Customers that the same updates remove do not count as free room until the next write.
 func (c *Customers) checkRoom(updates []ledger.Update) error {
 	room := c.most - c.Len().Customers
 	if len(updates) <= room {
@@ -98,7 +102,8 @@ func (c *Customers) checkRoom(updates []ledger.Update) error {
 	return nil
 }
 
-// write applies up to writeBatch updates. For each, it appends an account that holds only the values that the update has set.
+// write applies up to writeBatch updates. For each, it appends an account that holds only the
+// values that the update has set.
 func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now crdt.Stamp) []ledger.Account {
 	var whos [writeBatch]ledger.Who
 	for i := range updates {
@@ -106,7 +111,8 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 	}
 	c.table.Lock()
 	defer c.table.Unlock()
-	// Prefetch. Each lookup in a large index is a cache miss, and the misses overlap only in a short loop.
+	// Prefetch. Each lookup in a large index is a cache miss, and the misses overlap only in a
+	// short loop.
 	for _, who := range whos[:len(updates)] {
 		_ = c.rows[who]
 	}

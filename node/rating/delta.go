@@ -12,7 +12,8 @@ func init() {
 	private.DeltasOf = func(pages any) delta.Collection { return &deltas{r: pages.(*Pages).r} }
 }
 
-// deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a delta needs to hide no older copy.
+// deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a
+// delta needs to hide no older copy.
 type deltas struct {
 	r     *Ratings
 	sizes delta.Sizes

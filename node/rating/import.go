@@ -15,13 +15,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// An import is merged like the state of a peer, so it counts once however often and wherever it is repeated, and older nodes need not know of it.
+// An import is merged like the state of a peer, so it counts once however often and wherever it is
+// repeated, and older nodes need not know of it.
 //
-// The stamp of an imported vote is the Unix time of the import in milliseconds, without the shift that crdt.StampAt applies. So it reads as
-// January 1970, before every real vote, and a later import still wins over an earlier one.
+// The stamp of an imported vote is the Unix time of the import in milliseconds, without the shift
+// that crdt.StampAt applies. So it reads as January 1970, before every real vote, and a later
+// import still wins over an earlier one.
 const lastImportStamp crdt.Stamp = 1 << 44
 
-// importSlot holds the imported totals of a subject on all nodes, and merges by maximum. Nodes count anonymous votes with the serial 0.
+// importSlot holds the imported totals of a subject on all nodes, and merges by maximum. Nodes
+// count anonymous votes with the serial 0.
 var importSlot = crdt.SlotID{Serial: 1}
 
 // importPlan compares a file with the ratings, and collects what it would change.
@@ -38,7 +41,8 @@ type importPlan struct {
 	reversals       reversals
 }
 
-// reversals counts the rows that have the opposite vote of their rater's previous row on that subject, and describes the first in the file.
+// reversals counts the rows that have the opposite vote of their rater's previous row on that
+// subject, and describes the first in the file.
 type reversals struct {
 	count          int
 	subject        string
@@ -92,7 +96,8 @@ func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (p
 	return p.Imported, nil
 }
 
-// apply merges the changes. If requests have taken their room meanwhile, they use the room that is kept for peers.
+// apply merges the changes. If requests have taken their room meanwhile, they use the room that is
+// kept for peers.
 func (p *importPlan) apply() {
 	// The rankings order ties by name, so neighbors in this order share their cached path.
 	slices.SortFunc(p.changes, func(a, b importChange) int { return strings.Compare(a.Name, b.Name) })

@@ -10,7 +10,8 @@ import (
 
 const maxLookup = 100
 
-// LookRatings returns the ratings of up to 100 subjects in their order, and a rater's vote on each: 1, -1, or 0 for none. The rater may be empty.
+// LookRatings returns the ratings of up to 100 subjects in their order, and a rater's vote on each:
+// 1, -1, or 0 for none. The rater may be empty.
 func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, votes []int, err error) {
 	if len(subjects) > maxLookup {
 		return nil, nil, api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), maxLookup)

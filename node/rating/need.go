@@ -13,7 +13,8 @@ import (
 func subjectBytes(nameLength int) int64 { return heapPerSubject + memory.TextBytes(nameLength) }
 
 func (r operator) RestoreNeeds() func(batch []byte) memory.Need {
-	// A subject has an entry for each page. The batches of a segment have a 64th of the subjects, so a small cache lets nearly all count once.
+	// A subject has an entry for each page. The batches of a segment have a 64th of the subjects,
+	// so a small cache lets nearly all count once.
 	counted := make([]uint64, 1<<16)
 	return func(batch []byte) (need memory.Need) {
 		_ = ratings.Each(batch, func(e *ratings.Entry) { // the restore reports the error
@@ -30,7 +31,8 @@ func (r operator) RestoreNeeds() func(batch []byte) memory.Need {
 	}
 }
 
-// growth returns the heap of the votes and slots that a subject lacks. sub may be nil. Caller holds the lock.
+// growth returns the heap of the votes and slots that a subject lacks. sub may be nil. Caller holds
+// the lock.
 func (sub *subject) growth(in *ratings.Rating) (bytes int64) {
 	if sub.isRemoved() {
 		return 0

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// command describes a command: its name, the access level that it needs, its minimum number of arguments, and its handler.
+// command describes a command: its name, the access level that it needs, its minimum number of
+// arguments, and its handler.
 type command struct {
 	name    string
 	who     access.Who
@@ -62,14 +63,16 @@ func (t *session) dispatch(words [][]byte) {
 	t.tx.abort(previousErrors)
 }
 
-// isHTTP reports whether a line belongs to an HTTP request. Any web page can make a browser post commands to a port on localhost,
-// so the connection must end before the body. The Host header catches a method that is also the name of a command.
+// isHTTP reports whether a line belongs to an HTTP request. Any web page can make a browser post
+// commands to a port on localhost, so the connection must end before the body. The Host header
+// catches a method that is also the name of a command.
 func isHTTP(words [][]byte) bool {
 	name := words[0]
 	return len(words) == 3 && strings.HasPrefix(view(words[2]), "HTTP/") || is(name, "POST") || is(name[:min(len(name), 5)], "Host:")
 }
 
-// admit reports whether the client may run the command with these arguments. If not, it appends the error.
+// admit reports whether the client may run the command with these arguments. If not, it appends the
+// error.
 func (t *session) admit(c *command, args [][]byte) bool {
 	if len(args) < c.minArgs {
 		t.failArity(c.name)
@@ -86,7 +89,8 @@ func (t *session) admit(c *command, args [][]byte) bool {
 	return true
 }
 
-// execute runs and counts a command. If it panics, an error replaces what it has written, so that later replies stay in order.
+// execute runs and counts a command. If it panics, an error replaces what it has written, so that
+// later replies stay in order.
 func (t *session) execute(c *command, args [][]byte) {
 	start := len(t.out)
 	defer func() {
@@ -100,7 +104,8 @@ func (t *session) execute(c *command, args [][]byte) {
 	c.run(t, args)
 }
 
-// reportPanic logs and counts a recovered panic. Arguments are not logged, as they may be tokens or API keys.
+// reportPanic logs and counts a recovered panic. Arguments are not logged, as they may be tokens or
+// API keys.
 func (s *Server) reportPanic(fault any, command, peer string) {
 	s.Log.Error("redis: panic in handler", "panic", fault, "command", command, "peer", peer, "stack", string(debug.Stack()))
 	if s.Panics != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// connectionCommands are what client libraries send to set up and check a connection. None needs a token.
-// Libraries also probe with SENTINEL, CLUSTER and SUBSCRIBE, and accept an error for those.
+// connectionCommands are what client libraries send to set up and check a connection. None needs a
+// token. Libraries also probe with SENTINEL, CLUSTER and SUBSCRIBE, and accept an error for those.
 var connectionCommands = []command{
 	{name: "PING", run: (*session).replyPing},
 	{name: "ECHO", minArgs: 1, run: (*session).replyEcho},
@@ -28,7 +28,8 @@ var connectionCommands = []command{
 // redisVersion is reported to clients, which choose their handshake by it.
 const redisVersion = "7.0.0"
 
-// replyPing fails on a loading node, in the words of Redis, so that health checks keep callers away from it.
+// replyPing fails on a loading node, in the words of Redis, so that health checks keep callers away
+// from it.
 func (t *session) replyPing(args [][]byte) {
 	switch {
 	case t.gate().IsLoading():
@@ -42,7 +43,8 @@ func (t *session) replyPing(args [][]byte) {
 
 func (t *session) replyEcho(args [][]byte) { t.text(view(args[0])) }
 
-// replyHello handles HELLO [VERSION [AUTH USER TOKEN] [SETNAME NAME]]. The protocol changes only if the command succeeds.
+// replyHello handles HELLO [VERSION [AUTH USER TOKEN] [SETNAME NAME]]. The protocol changes only if
+// the command succeeds.
 func (t *session) replyHello(args [][]byte) {
 	resp3, name := t.resp3, t.clientName
 	if len(args) > 0 {
@@ -142,7 +144,8 @@ func (t *session) replyInfo([][]byte) {
 		"# Cluster\r\ncluster_enabled:0\r\n")
 }
 
-// replyCommand handles COMMAND. The reply lists no commands, but has the type that Redis uses for each subcommand.
+// replyCommand handles COMMAND. The reply lists no commands, but has the type that Redis uses for
+// each subcommand.
 func (t *session) replyCommand(args [][]byte) {
 	switch {
 	case len(args) > 0 && is(args[0], "DOCS"):
@@ -184,7 +187,8 @@ func (t *session) replyConfig(args [][]byte) {
 // tieBreakerKey is read by StackExchange.Redis on every connect, to choose among several primaries.
 const tieBreakerKey = "__Booksleeve_TieBreak"
 
-// replyGet returns null for tieBreakerKey, and an error for any other key. A null would hide that a cache client was pointed at the wrong port.
+// replyGet returns null for tieBreakerKey, and an error for any other key. A null would hide that a
+// cache client was pointed at the wrong port.
 func (t *session) replyGet(args [][]byte) {
 	if view(args[0]) == tieBreakerKey {
 		t.null()

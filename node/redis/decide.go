@@ -78,7 +78,8 @@ func (t *session) take(words [][]byte) {
 	}
 }
 
-// describe handles DECIDE, a TAKE whose reply is a map that also has the reason for a denial, and warnings.
+// describe handles DECIDE, a TAKE whose reply is a map that also has the reason for a denial, and
+// warnings.
 func (t *session) describe(words [][]byte) {
 	words, withApplied := cutWithApplied(words)
 	if len(words) < 2 {
@@ -164,8 +165,9 @@ func (t *session) refund(words [][]byte) {
 	t.givenBack("tokens")
 }
 
-// givenBack appends the reply to a reset or a refund. Without an idempotency key, the reply is OK. With one, it is a map, in which the field with the
-// given name holds the amount that was returned to each limit.
+// givenBack appends the reply to a reset or a refund. Without an idempotency key, the reply is OK.
+// With one, it is a map, in which the field with the given name holds the amount that was returned
+// to each limit.
 func (t *session) givenBack(name string) {
 	if t.res.Key == decision.NoKey {
 		t.say("OK")
@@ -186,8 +188,9 @@ func (t *session) givenBack(name string) {
 	}
 }
 
-// cutWithApplied removes a leading WITHAPPLIED, the option that adds the field "applied" to a reply. The option precedes the limit or the ID, because
-// any later word could be a customer's key. It cannot be mistaken for a limit, as limit names are never in upper case.
+// cutWithApplied removes a leading WITHAPPLIED, the option that adds the field "applied" to a
+// reply. The option precedes the limit or the ID, because any later word could be a customer's key.
+// It cannot be mistaken for a limit, as limit names are never in upper case.
 func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
 	if len(words) > 0 && view(words[0]) == "WITHAPPLIED" {
 		return words[1:], true
@@ -195,7 +198,8 @@ func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
 	return words, false
 }
 
-// appliedNumber encodes the HTTP API's field "applied" as an integer: 1 for true, 0 for false, and -1 if the field is absent.
+// appliedNumber encodes the HTTP API's field "applied" as an integer: 1 for true, 0 for false, and
+// -1 if the field is absent.
 func appliedNumber(applied *bool) int64 {
 	switch {
 	case applied == nil:
@@ -206,7 +210,8 @@ func appliedNumber(applied *bool) int64 {
 	return 0
 }
 
-// replyLength returns length plus the number of optional elements: "again" if the command has an idempotency key, and "applied" if it was requested.
+// replyLength returns length plus the number of optional elements: "again" if the command has an
+// idempotency key, and "applied" if it was requested.
 func (t *session) replyLength(length int, withApplied bool) int {
 	if t.res.Key != decision.NoKey {
 		length++
@@ -217,7 +222,8 @@ func (t *session) replyLength(length int, withApplied bool) int {
 	return length
 }
 
-// again returns the reply element "again": 1 for a repeated command, -1 if its idempotency key was ignored, and otherwise 0.
+// again returns the reply element "again": 1 for a repeated command, -1 if its idempotency key was
+// ignored, and otherwise 0.
 func (t *session) again() int64 {
 	return [...]int64{decision.KeyAgain: 1, decision.KeyIgnored: -1}[t.res.Key]
 }
@@ -235,7 +241,8 @@ func (t *session) resetKey(words [][]byte) {
 	}
 }
 
-// decideWords decides LIMIT KEY [COST] or LIMIT NAME=VALUE…. It returns false if it has replied with an error.
+// decideWords decides LIMIT KEY [COST] or LIMIT NAME=VALUE…. It returns false if it has replied
+// with an error.
 func (t *session) decideWords(op decision.Op, words [][]byte) bool {
 	return t.parseWords(op, words) && t.decide()
 }
@@ -270,7 +277,8 @@ func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 	return true
 }
 
-// isNumber reports whether a word looks like a number. It includes negative numbers and fractions, so that these get an error about an invalid cost.
+// isNumber reports whether a word looks like a number. It includes negative numbers and fractions,
+// so that these get an error about an invalid cost.
 func isNumber(word []byte) bool { return len(word) > 0 && len(bytes.Trim(word, "0123456789+-.")) == 0 }
 
 // example formats a valid command, for use in error messages. See decision.Request.Example.
@@ -278,7 +286,8 @@ func example(op decision.Op, name string, keys []string) string {
 	return strings.ToUpper(op.String()) + " " + name + " " + strings.Join(keys, "=… ") + "=…"
 }
 
-// decide decides t.req. It returns false if it has replied with an error. A denial is never sent as an error, because clients fail open on errors.
+// decide decides t.req. It returns false if it has replied with an error. A denial is never sent as
+// an error, because clients fail open on errors.
 func (t *session) decide() bool {
 	service := t.decisions()
 	var err error
@@ -293,7 +302,8 @@ func (t *session) decide() bool {
 	return err == nil
 }
 
-// throttle handles CL.THROTTLE key max_burst count period [quantity], as defined by the redis-cell module.
+// throttle handles CL.THROTTLE key max_burst count period [quantity], as defined by the redis-cell
+// module.
 func (t *session) throttle(words [][]byte) {
 	if len(words) != 4 && len(words) != 5 {
 		t.fail("Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>]")
@@ -390,8 +400,9 @@ func (t *session) renew(words [][]byte) {
 	t.text(out.ID)
 }
 
-// numbers appends the five integers of a decision: limited (0 or 1), capacity, remaining tokens, seconds to wait or -1, and seconds until the bucket is
-// full again. The optional elements that replyLength counts follow.
+// numbers appends the five integers of a decision: limited (0 or 1), capacity, remaining tokens,
+// seconds to wait or -1, and seconds until the bucket is full again. The optional elements that
+// replyLength counts follow.
 func (t *session) numbers(withApplied bool) {
 	d := t.res.Tightest()
 	limited := int64(0)

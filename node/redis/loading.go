@@ -15,7 +15,8 @@ func (t *session) gate() *startup.Gate {
 	return t.start
 }
 
-// awaitData reports whether the node may decide a command or a transaction. Commands that arrive together share one wait.
+// awaitData reports whether the node may decide a command or a transaction. Commands that arrive
+// together share one wait.
 func (t *session) awaitData() bool {
 	if t.gate().IsLoading() {
 		waited := time.Since(clockOrigin) - t.began
@@ -28,8 +29,8 @@ func (t *session) awaitData() bool {
 	return true
 }
 
-// decline ends the connection without a reply, because clients try another node only if this one looks unreachable. The exception is a request that
-// decision.Decline denies.
+// decline ends the connection without a reply, because clients try another node only if this one
+// looks unreachable. The exception is a request that decision.Decline denies.
 func (t *session) decline(c *command, args [][]byte) {
 	start := len(t.out)
 	switch c.name {

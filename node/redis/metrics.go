@@ -20,7 +20,8 @@ const (
 
 var resultLabels = [...]string{resultOK: "ok", resultError: "error", resultUnauthorized: "unauthorized", resultDenied: "denied"}
 
-// unknownCommand is the label for every name that is not a command, so that clients cannot create unlimited Prometheus series.
+// unknownCommand is the label for every name that is not a command, so that clients cannot create
+// unlimited Prometheus series.
 const unknownCommand = "unknown"
 
 // resultOf classifies a command by its reply, so that the metric reports what the client saw.
@@ -41,7 +42,8 @@ func resultOf(reply []byte) outcome {
 	return resultOK
 }
 
-// isLimited reports whether an array of any length is a denial: it begins with 1, or with the empty ID of a reservation.
+// isLimited reports whether an array of any length is a denial: it begins with 1, or with the empty
+// ID of a reservation.
 func isLimited(array []byte) bool {
 	_, elements, _ := strings.Cut(view(array), "\r\n")
 	return strings.HasPrefix(strings.TrimPrefix(elements, "$0\r\n\r\n"), ":1\r\n")
@@ -101,8 +103,8 @@ func (m *metrics) counter(s series) prometheus.Counter {
 	return m.requests.WithLabelValues(strings.ToLower(s.command), resultLabels[s.result])
 }
 
-// tally counts consecutive commands of one series that have not been added to its counter yet. All connections share the counter, so a pipeline of takes
-// updates it once instead of once per command.
+// tally counts consecutive commands of one series that have not been added to its counter yet. All
+// connections share the counter, so a pipeline of takes updates it once instead of once per command.
 type tally struct {
 	series
 	n int

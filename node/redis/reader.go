@@ -18,7 +18,8 @@ const (
 
 var errCommand = errors.New("malformed or oversized command; the maximum is 24 arguments and 8 KiB")
 
-// reader parses commands from src. The words that it returns point into its buffer, and are valid until the next call of fill.
+// reader parses commands from src. The words that it returns point into its buffer, and are valid
+// until the next call of fill.
 type reader struct {
 	src      io.Reader
 	buf      [maxCommand]byte
@@ -57,7 +58,8 @@ func (r *reader) next() ([][]byte, error) {
 	return nil, nil
 }
 
-// array parses a RESP array at the start of b, and returns its words and its size in bytes. The size is 0 if the array is incomplete.
+// array parses a RESP array at the start of b, and returns its words and its size in bytes. The
+// size is 0 if the array is incomplete.
 func (r *reader) array(b []byte) (words [][]byte, size int, err error) {
 	count, at, err := number(b, 0, '*', maxWords)
 	if at == 0 || err != nil {
@@ -79,7 +81,8 @@ func (r *reader) array(b []byte) (words [][]byte, size int, err error) {
 	return r.words[:count], at, nil
 }
 
-// number parses a line such as "$4" at the given offset, and returns its value and the offset of the next line, which is 0 if the line is incomplete.
+// number parses a line such as "$4" at the given offset, and returns its value and the offset of
+// the next line, which is 0 if the line is incomplete.
 func number(b []byte, at int, kind byte, most int) (n, next int, err error) {
 	if at >= len(b) {
 		return 0, 0, nil
@@ -109,7 +112,8 @@ func number(b []byte, at int, kind byte, most int) (n, next int, err error) {
 // waiting reports whether the buffer holds an incomplete command.
 func (r *reader) waiting() bool { return r.from < r.to }
 
-// fill blocks until more input has been read into the buffer. It returns errCommand if one command has filled the whole buffer.
+// fill blocks until more input has been read into the buffer. It returns errCommand if one command
+// has filled the whole buffer.
 func (r *reader) fill() error {
 	if r.from > 0 {
 		r.to = copy(r.buf[:], r.buf[r.from:r.to])

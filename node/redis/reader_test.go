@@ -57,7 +57,8 @@ func TestWhatIsNoCommandIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzReader checks that the reader does not panic, and parses the same commands when the stream arrives byte by byte.
+// FuzzReader checks that the reader does not panic, and parses the same commands when the stream
+// arrives byte by byte.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("*2\r\n$4\r\nTAKE\r\n$5\r\nalice\r\nTAKE api alice\r\n"))
 	f.Add([]byte("*1\r\n$0\r\n\r\n*0\r\n"))

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
-// go-redis reads the replies to its typed commands, and its transactions run completely or take nothing.
+// go-redis reads the replies to its typed commands, and its transactions run completely or take
+// nothing.
 func TestGoRedisTransactionsAndHandshake(t *testing.T) {
 	for _, protocol := range []int{2, 3} {
 		_, address := redisNode(t, nil)

@@ -132,7 +132,8 @@ func TestTheRedisPortAsksForTheToken(t *testing.T) {
 	}
 }
 
-// A client that stops in the middle of a command is cut off. One that is silent between commands is not.
+// A client that stops in the middle of a command is cut off. One that is silent between commands is
+// not.
 func TestHalfACommandIsCutOff(t *testing.T) {
 	tier.Integration(t)
 	_, address := redisNode(t, nil)
@@ -150,7 +151,8 @@ func TestHalfACommandIsCutOff(t *testing.T) {
 	}
 }
 
-// A stopping node replies to the commands that it has received, and then closes the connection, so that clients move to another node.
+// A stopping node replies to the commands that it has received, and then closes the connection, so
+// that clients move to another node.
 func TestAStopAnswersWhatHasCome(t *testing.T) {
 	c := fixture.Config(t)
 	c.Redis = "127.0.0.1:0"

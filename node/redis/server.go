@@ -1,4 +1,5 @@
-// Package redis serves rate limit decisions over the Redis protocol (RESP2 and RESP3), so that any Redis client can ask for them.
+// Package redis serves rate limit decisions over the Redis protocol (RESP2 and RESP3), so that any
+// Redis client can ask for them.
 //
 //	server.go       accepts connections
 //	session.go      reads and writes one connection
@@ -49,7 +50,8 @@ type Server struct {
 	Panics  prometheus.Counter    // counts panics in handlers; nil: not counted
 }
 
-// Serve accepts connections until ctx ends. Then it answers the commands that it has read, and returns when all connections have ended.
+// Serve accepts connections until ctx ends. Then it answers the commands that it has read, and
+// returns when all connections have ended.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	m, err := newMetrics(s.Metrics)
 	if err != nil {

@@ -45,7 +45,8 @@ type session struct {
 // clockOrigin lets sessions read the monotonic clock alone, at half the cost of time.Now.
 var clockOrigin = time.Now()
 
-// serve answers commands until the connection ends. Commands that arrive together are answered with one write.
+// serve answers commands until the connection ends. Commands that arrive together are answered with
+// one write.
 func (t *session) serve(ctx context.Context) {
 	r := &reader{src: t.conn}
 	t.usage = connmem.Of(t.conn)
@@ -59,7 +60,8 @@ func (t *session) serve(ctx context.Context) {
 				t.flush()
 			}
 		case err == nil:
-			// The protocol cannot announce a close. Right behind a reply, a client is most likely to see it before it sends another command.
+			// The protocol cannot announce a close. Right behind a reply, a client is most likely
+			// to see it before it sends another command.
 			isDone := len(t.out) > 0 && !r.waiting() && !t.tx.open
 			t.quit = isDone && stop.HasBegun()
 			t.flush()
@@ -76,7 +78,8 @@ func (t *session) serve(ctx context.Context) {
 	t.flush()
 }
 
-// receive waits for more input. A client may be idle for any time between commands, but not in the middle of one.
+// receive waits for more input. A client may be idle for any time between commands, but not in the
+// middle of one.
 func (t *session) receive(ctx context.Context, r *reader) error {
 	var deadline time.Time
 	if r.waiting() {

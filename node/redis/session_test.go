@@ -79,7 +79,8 @@ func (p *port) session(in io.Reader, out io.Writer) *session {
 	return &session{Server: p.Server, conn: stream{in: in, out: out}, clientID: 7, level: p.Gate.Free, metrics: p.metrics}
 }
 
-// send sends commands, separated by "; ", on a new connection. It returns the replies with a space for each line break.
+// send sends commands, separated by "; ", on a new connection. It returns the replies with a space
+// for each line break.
 func (p *port) send(t *testing.T, commands string) string {
 	var out strings.Builder
 	p.session(strings.NewReader(strings.ReplaceAll(commands, "; ", "\r\n")+"\r\n"), &out).serve(t.Context())
@@ -125,7 +126,8 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// The reader reuses its buffer between the commands of a transaction, so the queue has to copy their arguments.
+// The reader reuses its buffer between the commands of a transaction, so the queue has to copy
+// their arguments.
 func TestQueuedArgumentsAreCopied(t *testing.T) {
 	long := strings.Repeat("x", 8000)
 	echo := func(text string) string { return fmt.Sprintf("*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\n", len(text), text) }
@@ -201,8 +203,9 @@ func TestReplyShapesOfBothProtocols(t *testing.T) {
 	}
 }
 
-// The commands are those of ServerEndPoint.HandshakeAsync and AutoConfigureAsync in StackExchange.Redis. The library accepts any error except NOAUTH for
-// its probes, and requires its tracer message to be echoed.
+// The commands are those of ServerEndPoint.HandshakeAsync and AutoConfigureAsync in
+// StackExchange.Redis. The library accepts any error except NOAUTH for its probes, and requires its
+// tracer message to be echoed.
 func TestHandshakeOfStackExchangeRedis(t *testing.T) {
 	steps := [][2]string{
 		{"CLIENT SETNAME web", "+OK"},

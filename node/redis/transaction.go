@@ -11,8 +11,9 @@ const (
 	tooLarge       = "Transaction discarded because its commands exceed 1 MiB; send fewer at a time, or use a pipeline without MULTI."
 )
 
-// transaction holds the commands between MULTI and EXEC. Either all of them run, in order, or none does. Unlike in Redis, commands
-// of other connections may run in between: buckets are locked one decision at a time.
+// transaction holds the commands between MULTI and EXEC. Either all of them run, in order, or none
+// does. Unlike in Redis, commands of other connections may run in between: buckets are locked one
+// decision at a time.
 type transaction struct {
 	open    bool
 	aborted string // why EXEC will fail; "": it will not
@@ -37,8 +38,9 @@ func (tx *transaction) reset() {
 
 // enqueue copies a command into the open transaction.
 //
-// Only the command that exceeds the bound gets an error. Later ones are dropped with the short QUEUED, as in Redis: clients send a
-// whole transaction before they read, and a long error for each command would fill the socket and stall both sides.
+// Only the command that exceeds the bound gets an error. Later ones are dropped with the short
+// QUEUED, as in Redis: clients send a whole transaction before they read, and a long error for each
+// command would fill the socket and stall both sides.
 func (t *session) enqueue(name string, words [][]byte) {
 	tx := &t.tx
 	if tx.aborted == "" {
@@ -116,7 +118,8 @@ func (t *session) runTransactionCommand(name string, args [][]byte) outcome {
 	return resultError
 }
 
-// runQueued runs the transaction to its end, even if the client has gone. Replies are sent as they accumulate.
+// runQueued runs the transaction to its end, even if the client has gone. Replies are sent as they
+// accumulate.
 func (t *session) runQueued() {
 	t.head('*', t.tx.queued)
 	words := make([][]byte, 0, maxWords)

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// The methods in this file append replies to session.out. These types differ between the protocol versions:
+// The methods in this file append replies to session.out. These types differ between the protocol
+// versions:
 //
 //	           RESP2              RESP3
 //	null       $-1                _

@@ -13,11 +13,13 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// bridge keeps the refill clock compatible with the first release. In that release the shared clock is a sum, to which each node adds its own part of
-// the elapsed time. While such a node is a member, newer nodes also add their parts and use the sum. They do not make up for a missing node's part, so
-// a partition during an upgrade slows the refill down.
+// bridge keeps the refill clock compatible with the first release. In that release the shared clock
+// is a sum, to which each node adds its own part of the elapsed time. While such a node is a
+// member, newer nodes also add their parts and use the sum. They do not make up for a missing
+// node's part, so a partition during an upgrade slows the refill down.
 //
-// Once upgrades from that release are no longer supported, delete this file and the code that refers to it.
+// Once upgrades from that release are no longer supported, delete this file and the code that
+// refers to it.
 type bridge struct {
 	mixed bool           // an older node is a member
 	parts Parts          // each node's part, plus newerPart for the time that passed while all members were newer
@@ -30,15 +32,17 @@ const (
 	maxParts    = 512 // that many parts take 48 kB in a stored segment
 )
 
-// announces reports whether a member has announced a version, which means that it supports the new clock.
+// announces reports whether a member has announced a version, which means that it supports the new
+// clock.
 func announces(node string, v *gossip.View) bool {
 	return slices.ContainsFunc(v.Members, func(m gossip.Member) bool {
 		return m.Node == node && peerapi.Supports(m, peerapi.SharedClockSince, peerapi.AssumeOlder)
 	})
 }
 
-// mix updates r.mixed, which says whether a node of the first release is a member. A member must also have sent a header in the older format, because
-// a newer node's version announcement may arrive after its first frames.
+// mix updates r.mixed, which says whether a node of the first release is a member. A member must
+// also have sent a header in the older format, because a newer node's version announcement may
+// arrive after its first frames.
 func (r *Clock) mix(v *gossip.View) {
 	sentOlder := func(m gossip.Member) bool {
 		p := r.peers[m.Node]
@@ -72,7 +76,8 @@ func (r *Clock) restoreParts(k Parts) {
 	}
 }
 
-// addPart adds this node's share of the elapsed time to its part, and raises the reading to the sum of all parts.
+// addPart adds this node's share of the elapsed time to its part, and raises the reading to the sum
+// of all parts.
 func (r *Clock) addPart(a *Authority, passed time.Duration) {
 	if a.Members > 0 {
 		own := r.parts[a.view.Self]
@@ -86,8 +91,9 @@ func (r *Clock) addPart(a *Authority, passed time.Duration) {
 	r.reading.Join(r.parts.Sum())
 }
 
-// appendOlder appends a header in the first release's format. Its fields are: format, roster hash, reachable members, covered members, voters, time
-// running, time away, number of known parts, and one or two parts, each with its speeds.
+// appendOlder appends a header in the first release's format. Its fields are: format, roster hash,
+// reachable members, covered members, voters, time running, time away, number of known parts, and
+// one or two parts, each with its speeds.
 func (r *Clock) appendOlder(dst []byte, peer string, v *gossip.View) []byte {
 	a := r.State.Load()
 	which := []string{v.Self}
@@ -114,8 +120,9 @@ func (r *Clock) appendOlder(dst []byte, peer string, v *gossip.View) []byte {
 	return dst
 }
 
-// hearOlder decodes a header in the first release's format. It merges the header's parts of the clock (see bridge) only if the sender has recently
-// acknowledged this node's frames, which shows that the link works both ways, or if this node has not learned the cluster's clock yet.
+// hearOlder decodes a header in the first release's format. It merges the header's parts of the
+// clock (see bridge) only if the sender has recently acknowledged this node's frames, which shows
+// that the link works both ways, or if this node has not learned the cluster's clock yet.
 func (r *Clock) hearOlder(from string, raw []byte) (s report, err error) {
 	b, parts := bytes.NewReader(raw[1:]), Parts{}
 	s.older, err = true, binary.Read(b, binary.BigEndian, &s.roster)

@@ -20,8 +20,8 @@ func halfway(t *testing.T) (w *world, newer *node) {
 	return w, w.nodes[0]
 }
 
-// A newer node uses the old clock while it hears an older node. A peer that sends the new header format does not count as older, even before its
-// version is known.
+// A newer node uses the old clock while it hears an older node. A peer that sends the new header
+// format does not count as older, even before its version is known.
 func TestWhoCountsAsOlder(t *testing.T) {
 	if _, newer := halfway(t); !newer.mixed {
 		t.Error("it takes two older nodes for newer ones")
@@ -46,7 +46,8 @@ func TestWhoStartsBesideOlderNodes(t *testing.T) {
 	}
 }
 
-// An older node with an empty disk joins a cluster that has long had only newer nodes. The refill clock continues from its current reading.
+// An older node with an empty disk joins a cluster that has long had only newer nodes. The refill
+// clock continues from its current reading.
 func TestAnOlderNodeJoinsNewerOnes(t *testing.T) {
 	w := newWorld(t, 3)
 	w.pass(time.Minute)
@@ -60,14 +61,16 @@ func TestAnOlderNodeJoinsNewerOnes(t *testing.T) {
 	}
 }
 
-// In the first release, the clock is the sum of one part per node. Two nodes that do not hear each other learn each other's part from the third node.
+// In the first release, the clock is the sum of one part per node. Two nodes that do not hear each
+// other learn each other's part from the third node.
 func TestPartsGoRound(t *testing.T) {
 	w, _ := halfway(t)
 	w.link = func(from, to string) bool { return from == "n1" || to == "n1" }
 	w.want("a broken link", w.grows(crdt.Quorum, 20*time.Second), 20, 20, 20)
 }
 
-// The older header format also says which members a node reaches, so that other nodes can relay what it cannot receive directly.
+// The older header format also says which members a node reaches, so that other nodes can relay
+// what it cannot receive directly.
 func TestOlderNodesKnowWhoReachesWhom(t *testing.T) {
 	w, _ := halfway(t)
 	for _, n := range w.nodes {
@@ -79,8 +82,8 @@ func TestOlderNodesKnowWhoReachesWhom(t *testing.T) {
 	}
 }
 
-// In the first release, the clock is the sum of one part per node. When frames arrive out of order, the larger value of a part wins, and no saved
-// part is negative.
+// In the first release, the clock is the sum of one part per node. When frames arrive out of order,
+// the larger value of a part wins, and no saved part is negative.
 func TestAnOlderFrameThatIsLate(t *testing.T) {
 	w, newer := halfway(t)
 	header := func() []byte { return w.nodes[1].AppendHeader(nil, "n0", w.view(w.nodes[1])) }
@@ -101,8 +104,8 @@ func TestAnOlderFrameThatIsLate(t *testing.T) {
 	}
 }
 
-// Three older nodes are upgraded one by one, and one is rolled back. The refill rate stays the same throughout. An older node is simulated by a newer
-// one that treats all peers as older.
+// Three older nodes are upgraded one by one, and one is rolled back. The refill rate stays the same
+// throughout. An older node is simulated by a newer one that treats all peers as older.
 func TestAnUpgradeKeepsTheRate(t *testing.T) {
 	seeds.SkipSlow(t)
 	w := newWorld(t, 3)

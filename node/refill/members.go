@@ -42,8 +42,9 @@ func (s *Members) without(o *Members) (rest Members) {
 	return rest
 }
 
-// majority reports whether the second set of members holds more than half of the votes, or exactly half including the first voter by name. One of two
-// voters is never a majority: in that case, each node refills its own half.
+// majority reports whether the second set of members holds more than half of the votes, or exactly
+// half including the first voter by name. One of two voters is never a majority: in that case, each
+// node refills its own half.
 func majority(votes, some Members) bool {
 	both, first := votes.and(&some), 0
 	for !votes.Has(first) && first < MaxMembers-1 {

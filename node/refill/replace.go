@@ -9,11 +9,13 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
-// single-decree Paxos, whose messages are the state in the frame headers. DESIGN.md has the safety argument.
+// A member that stays silent is replaced: it remains listed, but counts for nothing until it
+// returns. The voters agree on each such change by single-decree Paxos, whose messages are the
+// state in the frame headers. DESIGN.md has the safety argument.
 //
-// A member that loses its vote without a successor is demoted. For majorities it counts as replaced. But it may only be cut off, so it keeps its share
-// of the refill and is still expected to return.
+// A member that loses its vote without a successor is demoted. For majorities it counts as
+// replaced. But it may only be cut off, so it keeps its share of the refill and is still expected
+// to return.
 
 const (
 	stableLeases = 2   // multiples of gossip.lease for which a member must be reachable to get a vote, or silent to lose it
@@ -22,8 +24,8 @@ const (
 	minKept      = 16  // how many replaced members stay listed; a cluster with more voters keeps one for each voter
 )
 
-// Progress is a node's Paxos state in the agreement on replacements. A ballot has the round in its upper 32 bits, and identifies its proposer in the
-// lower 32.
+// Progress is a node's Paxos state in the agreement on replacements. A ballot has the round in its
+// upper 32 bits, and identifies its proposer in the lower 32.
 type Progress struct {
 	Epoch    uint64 `json:"epoch,omitempty"`    // number of committed changes
 	Promised uint64 `json:"promised,omitempty"` // highest ballot for the next change
@@ -50,7 +52,8 @@ type replacing struct {
 	idleAt   time.Time // when the agreement was last idle or saw a new ballot; ballot timeouts count from here
 }
 
-// stance is a node's state in the Paxos agreement on replacing members, in the form that gossip frame headers carry.
+// stance is a node's state in the Paxos agreement on replacing members, in the form that gossip
+// frame headers carry.
 type stance struct {
 	Progress
 	durable  bool // Progress is on disk
@@ -59,12 +62,14 @@ type stance struct {
 	demoted  Members // a subset of replaced
 }
 
-// knowsMore reports whether a peer knows of a committed or pending change of the voters that this node does not.
+// knowsMore reports whether a peer knows of a committed or pending change of the voters that this
+// node does not.
 func (r *Clock) knowsMore(s *stance) bool {
 	return s.Epoch > r.progress.Epoch || s.Epoch == r.progress.Epoch && s.Accepted > r.progress.Accepted
 }
 
-// learn adopts the latest changes of the voters, and the latest Paxos ballots, from the peers that have the same list of members.
+// learn adopts the latest changes of the voters, and the latest Paxos ballots, from the peers that
+// have the same list of members.
 func (r *Clock) learn(now time.Time, v *gossip.View) {
 	name := func(i int) string {
 		if i < 1 || i > len(v.Members) {
@@ -99,7 +104,8 @@ func (r *Clock) learn(now time.Time, v *gossip.View) {
 	}
 }
 
-// agree takes the next step of the Paxos agreement on replacing members, if one is due. The step takes effect with the next tick.
+// agree takes the next step of the Paxos agreement on replacing members, if one is due. The step
+// takes effect with the next tick.
 func (r *Clock) agree(now time.Time, a *Authority) {
 	at, wanted := &r.progress, r.wanted(now, a)
 	switch {
@@ -153,7 +159,8 @@ func (r *Clock) commit() {
 	r.proposed = 0
 }
 
-// wanted returns the change that this node would propose. It reduces the number of voters only if there are spare ones: see hasSpareVoter.
+// wanted returns the change that this node would propose. It reduces the number of voters only if
+// there are spare ones: see hasSpareVoter.
 func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
@@ -176,8 +183,9 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 			newcomer = cmp.Or(newcomer, node)
 		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
 			candidate = cmp.Or(candidate, node)
-			// A new member normally gets its vote once all members know it, but a broken link can prevent that. So propose a vote for it if
-			// all voters are reachable. A replaced member that has returned is always proposed.
+			// A new member normally gets its vote once all members know it, but a broken link can
+			// prevent that. So propose a vote for it if all voters are reachable. A replaced member
+			// that has returned is always proposed.
 			if p.replaced || a.votes == a.votes.and(&a.Linked) {
 				added = cmp.Or(added, node)
 			}
@@ -192,8 +200,10 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	return Change{Out: newcomer, In: added}
 }
 
-// hasSpareVoter reports whether the cluster has more voters than it is meant to have, or an even number of at least four, which tolerates no more
-// failures than the odd number below it. The highest setting of the reachable members counts, so that a typo on one node cannot shrink the cluster.
+// hasSpareVoter reports whether the cluster has more voters than it is meant to have, or an even
+// number of at least four, which tolerates no more failures than the odd number below it. The
+// highest setting of the reachable members counts, so that a typo on one node cannot shrink the
+// cluster.
 func (r *Clock) hasSpareVoter(a *Authority) bool {
 	votes, wanted := a.votes.len(), int(r.Voters.Load())
 	for i := range a.Members {
@@ -208,25 +218,28 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 	return now.Sub(p.missedAt) >= stableLeases*r.Lease
 }
 
-// canReplace reports whether members can be replaced: the cluster is small enough, and all members that are not replaced yet run a release that
-// supports it.
+// canReplace reports whether members can be replaced: the cluster is small enough, and all members
+// that are not replaced yet run a release that supports it.
 func (a *Authority) canReplace() bool {
 	return a.Members <= maxReplacing && a.allRun(peerapi.ReplacementsSince, peerapi.AssumeOlder)
 }
 
-// allRun reports whether all members that are not replaced support a feature. A replaced member may be dead, and is then never upgraded.
+// allRun reports whether all members that are not replaced support a feature. A replaced member may
+// be dead, and is then never upgraded.
 func (a *Authority) allRun(since int, isOlder peerapi.Assumption) bool {
 	notReplaced := func(m gossip.Member) bool { return !a.IsReplaced(m.Node) }
 	return peerapi.AllSupport(a.view.Members[:a.Members], since, peerapi.Among(notReplaced, isOlder)) // none until this node is a member
 }
 
-// CanGrantVotes reports whether a member without a vote can expect the voters to agree on giving it one. That is false while a member runs a release
-// without this agreement; a new member then gets a vote only when no member is missing. A member counts as older only if its version is known.
+// CanGrantVotes reports whether a member without a vote can expect the voters to agree on giving it
+// one. That is false while a member runs a release without this agreement; a new member then gets a
+// vote only when no member is missing. A member counts as older only if its version is known.
 func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
 	return a.Majority && a.Members <= maxReplacing && a.allRun(peerapi.ReplacementsSince, peerapi.AssumeNewer(versionKnown))
 }
 
-// rank returns the number of reachable voters that sort before this node. Those get the first chance to propose.
+// rank returns the number of reachable voters that sort before this node. Those get the first
+// chance to propose.
 func (a *Authority) rank() (n int) {
 	for i := range a.index(a.view.Self) {
 		if a.votes.Has(i) && a.Reach.Has(i) {
@@ -236,7 +249,8 @@ func (a *Authority) rank() (n int) {
 	return n
 }
 
-// Unsaved reports whether the Paxos agreement on replacing members is waiting for this node to write the result of Save to disk and call MarkSaved.
+// Unsaved reports whether the Paxos agreement on replacing members is waiting for this node to
+// write the result of Save to disk and call MarkSaved.
 func (r *Clock) Unsaved() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -259,7 +273,8 @@ func (a *Authority) IsReplaced(node string) bool {
 // Absent is the number of unreachable members that are replaced or non-voters. Nothing waits for them.
 func (a *Authority) Absent() int { return a.absent.len() }
 
-// Expected returns the members of v, except for unreachable ones that are replaced or non-voters. The caller must not change the result.
+// Expected returns the members of v, except for unreachable ones that are replaced or non-voters.
+// The caller must not change the result.
 func (a *Authority) Expected(v *gossip.View) []gossip.Member {
 	if a.Absent() == 0 {
 		return v.Members
@@ -277,12 +292,14 @@ func (a *Authority) Expected(v *gossip.View) []gossip.Member {
 	return expected
 }
 
-// ReachesAll reports whether this node reaches all expected members, and none of them has just returned with takes that the others lack.
+// ReachesAll reports whether this node reaches all expected members, and none of them has just
+// returned with takes that the others lack.
 func (a *Authority) ReachesAll(v *gossip.View) bool {
 	return a.Reachable+a.Absent() >= len(v.Members) && !a.returning
 }
 
-// Surplus returns a member to remove if too many replaced members are listed, or else "". It picks the replaced, absent member that started first.
+// Surplus returns a member to remove if too many replaced members are listed, or else "". It picks
+// the replaced, absent member that started first.
 func (a *Authority) Surplus() string { return a.SurplusExcept(func(string) bool { return false }) }
 
 // SurplusExcept is like Surplus, but skips the members for which the callback returns true.

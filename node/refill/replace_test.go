@@ -70,8 +70,8 @@ func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
 	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n4")
 }
 
-// n3 joins while n0 is unreachable, and must not get a vote. Otherwise n0 and n3 could form a second majority: half of the members, including the
-// first by name.
+// n3 joins while n0 is unreachable, and must not get a vote. Otherwise n0 and n3 could form a
+// second majority: half of the members, including the first by name.
 func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	for _, reached := range []time.Duration{0, testLease} {
 		w := replacingWorld(t, 3)
@@ -92,7 +92,8 @@ func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	}
 }
 
-// The partition heals briefly, during which n0 may give n3 a vote without the other nodes learning of it.
+// The partition heals briefly, during which n0 may give n3 a vote without the other nodes learning
+// of it.
 func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
 	for rounds := range 8 {
 		w := replacingWorld(t, 3)
@@ -157,7 +158,8 @@ func TestAMinorityCannotPromoteItself(t *testing.T) {
 	w.want("quorum", w.grows(crdt.Quorum, 10*time.Second), 0, 0, 0, 0, 0, 0, 0)
 }
 
-// n3 replaces n0. At each step of the replacement, n2 restarts and moves to the side of n0, which has been running all along.
+// n3 replaces n0. At each step of the replacement, n2 restarts and moves to the side of n0, which
+// has been running all along.
 func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	seeds.SkipSlow(t)
 	for rounds := range 8 {
@@ -181,8 +183,9 @@ func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	}
 }
 
-// n2 has accepted that n3 replaces n0, and is then cut off together with n0. The two are a majority of the old voters, but must not act as one,
-// because n1 and n3 may have committed the change. The test uses full disks to keep the change from being committed.
+// n2 has accepted that n3 replaces n0, and is then cut off together with n0. The two are a majority
+// of the old voters, but must not act as one, because n1 and n3 may have committed the change. The
+// test uses full disks to keep the change from being committed.
 func TestAPendingReplacementNeedsAMajorityOfTheNewVotersToo(t *testing.T) {
 	w := replacingWorld(t, 3)
 	w.cut([]int{1, 2}, []int{0})
@@ -314,7 +317,8 @@ func (h *history) repartition() {
 	}
 }
 
-// runPartitioned runs up to 400 rounds while new nodes join, and fails the test if two sides have a majority at the same time.
+// runPartitioned runs up to 400 rounds while new nodes join, and fails the test if two sides have a
+// majority at the same time.
 func (h *history) runPartitioned(t *testing.T, seed uint64) {
 	cutAt, joinAt := h.now, h.random.IntN(40)
 	for i, left := 0, 400; left > 0; i, left = i+1, left-1 {

@@ -10,7 +10,8 @@ import (
 // Strict limits refill on a clock of their own, Steady; see package steady. This file gives that
 // clock its estimate at a start, and keeps the clock of on_partition: quorum in step with it.
 
-// maxSteady is the highest reading that Steady accepts. It leaves room for the clock to keep running without overflowing.
+// maxSteady is the highest reading that Steady accepts. It leaves room for the clock to keep
+// running without overflowing.
 const maxSteady = maxReading / 2
 
 func init() {
@@ -60,9 +61,10 @@ func (r *Clock) noteStored(reading crdt.Instant, at time.Time) {
 	}
 }
 
-// FollowSteady makes the refill clock for on_partition: quorum, which falls behind with every restart, catch up with Steady once all members are
-// present. An erasure by an older release removes the buckets that were last used before a reading of that clock. If the clock lagged behind Steady,
-// the erasure would miss the most recently used strict buckets.
+// FollowSteady makes the refill clock for on_partition: quorum, which falls behind with every
+// restart, catch up with Steady once all members are present. An erasure by an older release
+// removes the buckets that were last used before a reading of that clock. If the clock lagged
+// behind Steady, the erasure would miss the most recently used strict buckets.
 func (r *Clock) FollowSteady() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -38,8 +38,9 @@ func TestTheStrictClockCountsAStopButNoCorrectionOfTheMachinesClock(t *testing.T
 	}
 }
 
-// A node crashes repeatedly during startup. Its clock for strict limits must include the time of those attempts. Otherwise the clock would jump,
-// and refill buckets at once, when a node that kept running returns.
+// A node crashes repeatedly during startup. Its clock for strict limits must include the time of
+// those attempts. Otherwise the clock would jump, and refill buckets at once, when a node that kept
+// running returns.
 func TestTheStrictClockCountsAStartThatCrashed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := refill.New(refill.Config{})

@@ -1,5 +1,6 @@
-// Package refusal caches the latest denial among the buckets that one lock guards. A client that hammers an empty bucket gets the same answer until
-// the refill clock advances or a bucket may have changed. The cache is read without the lock, so concurrent requests do not wait for each other.
+// Package refusal caches the latest denial among the buckets that one lock guards. A client that
+// hammers an empty bucket gets the same answer until the refill clock advances or a bucket may have
+// changed. The cache is read without the lock, so concurrent requests do not wait for each other.
 package refusal
 
 import (
@@ -22,7 +23,8 @@ func (l *Lock) Lock() {
 	l.Forget()
 }
 
-// LockToLook acquires the lock but keeps the cached denial. A caller that then changes a bucket must call Forget.
+// LockToLook acquires the lock but keeps the cached denial. A caller that then changes a bucket
+// must call Forget.
 func (l *Lock) LockToLook() { l.mu.Lock() }
 
 // Forget invalidates the cached denial. Caller holds the lock.
@@ -44,8 +46,9 @@ type Last struct {
 	left    atomic.Int64
 }
 
-// Remember caches a denial until a bucket may have changed. The parameter left is the level of the key's bucket at the given clock reading, and the
-// parameter plans is the value of Limit.PlanChanges that the level was computed with. Caller holds the lock.
+// Remember caches a denial until a bucket may have changed. The parameter left is the level of the
+// key's bucket at the given clock reading, and the parameter plans is the value of
+// Limit.PlanChanges that the level was computed with. Caller holds the lock.
 func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant, plans uint32, left crdt.Milli) {
 	lock.Forget()
 	r.limit.Store(l)
@@ -56,12 +59,12 @@ func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Ins
 	lock.count.Add(1)
 }
 
-// Is reports whether the latest denial was for this key, even if it is no longer valid. It does not touch the lock's cache line, which another core
-// may own.
+// Is reports whether the latest denial was for this key, even if it is no longer valid. It does not
+// touch the lock's cache line, which another core may own.
 func (r *Last) Is(key uint64) bool { return r.key.Load() == key }
 
-// Left returns the level of the key's bucket at the given clock reading. The second result is false unless a denial for that key is cached and still
-// valid.
+// Left returns the level of the key's bucket at the given clock reading. The second result is false
+// unless a denial for that key is cached and still valid.
 func (r *Last) Left(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant) (left crdt.Milli, known bool) {
 	n := lock.count.Load()
 	if n%2 == 0 || r.key.Load() != key || r.limit.Load() != l {

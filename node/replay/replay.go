@@ -1,4 +1,5 @@
-// Package replay gives the command "openclaw-edge replay" access to node/internal/accesslog/replay. It is for use within this module.
+// Package replay gives the command "openclaw-edge replay" access to node/internal/accesslog/replay.
+// It is for use within this module.
 //
 // It is not part of package node, which would link a whole node into openclawctl.
 package replay
@@ -17,7 +18,8 @@ type (
 	Report  = replay.Report
 )
 
-// Run plays access logs against the limits of a config, and reports whom they would deny. It needs no node, and writes no file.
+// Run plays access logs against the limits of a config, and reports whom they would deny. It needs
+// no node, and writes no file.
 func Run(ctx context.Context, cfg config.Config, o Options) (*Report, error) {
 	return replay.Run(ctx, cfg, o)
 }

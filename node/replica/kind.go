@@ -14,13 +14,15 @@ type Kind struct {
 	Prefix   string // see snapshot.SegmentSpec
 	Since    int    // first gossip.Version that supports the kind; it is not sent to older nodes
 
-	// ID identifies the kind in payloads and in the journal, so it is never changed or reused. If no kind of a Config has an ID, each kind's index in
-	// Config.Kinds serves as its ID.
+	// ID identifies the kind in payloads and in the journal, so it is never changed or reused. If
+	// no kind of a Config has an ID, each kind's index in Config.Kinds serves as its ID.
 	ID uint8
-	// Bits is the width of the kind's item numbers; the default is 30. All kinds together may use 1<<32 numbers.
+	// Bits is the width of the kind's item numbers; the default is 30. All kinds together may use
+	// 1<<32 numbers.
 	Bits int
-	// Until is the first gossip.Version in which another kind replaces this one, or 0 if there is none. Peers of that version or later are not sent
-	// this kind, and do not compare its hashes. It is still accepted from any peer, and stored.
+	// Until is the first gossip.Version in which another kind replaces this one, or 0 if there is
+	// none. Peers of that version or later are not sent this kind, and do not compare its hashes.
+	// It is still accepted from any peer, and stored.
 	Until int
 }
 
@@ -29,7 +31,8 @@ const defaultBits = 30
 // size returns the maximum number of items of the kind.
 func (k *Kind) size() uint64 { return 1 << cmp.Or(k.Bits, defaultBits) }
 
-// sharedWith reports whether peers of a gossip version are sent the kind, and compare its hashes with this node's.
+// sharedWith reports whether peers of a gossip version are sent the kind, and compare its hashes
+// with this node's.
 func (k *Kind) sharedWith(version int) bool {
 	return k.Since <= version && (k.Until == 0 || version < k.Until)
 }
@@ -66,7 +69,8 @@ func (c *Config) position(id uint8) int {
 	return -1
 }
 
-// firstItem returns gossip's id for item 0 of the kind at a position. The kinds have consecutive ranges of ids, which never leave this node.
+// firstItem returns gossip's id for item 0 of the kind at a position. The kinds have consecutive
+// ranges of ids, which never leave this node.
 func (c *Config) firstItem(kind int) (id uint32) {
 	for i := range kind {
 		id += uint32(c.Kinds[i].size())

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// letters is a collection with one item for each letter of text. It accepts only those letters when merging.
+// letters is a collection with one item for each letter of text. It accepts only those letters when
+// merging.
 type letters struct {
 	Collection
 	text string
@@ -40,7 +41,8 @@ type nobody struct{ sync.Mutex }
 
 func (*nobody) Hold(bool) {}
 
-// of returns a replica with one kind for each text. The kinds with upper-case texts require the next gossip version.
+// of returns a replica with one kind for each text. The kinds with upper-case texts require the
+// next gossip version.
 func of(texts ...string) *Replica {
 	cfg := Config{Together: &nobody{}, Refill: refill.New(refill.Config{})}
 	for _, text := range texts {
@@ -55,8 +57,9 @@ func of(texts ...string) *Replica {
 
 func (r *Replica) got(kind int) []string { return r.Kinds[kind].Collection.(*letters).got }
 
-// A later version has an additional kind of collection. A node of the current version is not sent that kind, and the hashes that the two nodes
-// compare still agree. If the node received the kind anyway, it would skip it and read the rest of the payload.
+// A later version has an additional kind of collection. A node of the current version is not sent
+// that kind, and the hashes that the two nodes compare still agree. If the node received the kind
+// anyway, it would skip it and read the rest of the payload.
 func TestALaterVersionHasOneKindMore(t *testing.T) {
 	later, now := of("a", "B", "c"), of("a")
 	ids := []uint32{1, 2, 1<<defaultBits | 1, 2<<defaultBits | 1}

@@ -11,7 +11,8 @@ const (
 	budgets
 )
 
-// bounds holds the sizes of the budgets. Records from peers and stores may exceed them by a quarter: see ofPeers.
+// bounds holds the sizes of the budgets. Records from peers and stores may exceed them by a
+// quarter: see ofPeers.
 type bounds struct {
 	all     int // memory for reservations, in the unit of Reservations.size
 	waiting int // placeholders for settlements of reservations that have not reached this node
@@ -19,13 +20,14 @@ type bounds struct {
 	keys    int // requests in each of keysBudget and resetsBudget
 }
 
-// frozenPerFull is how many frozen (compacted) records use as much memory as one full record. The data that the frozen records of one request share
-// counts as one more frozen record. See freeze.go.
+// frozenPerFull is how many frozen (compacted) records use as much memory as one full record. The
+// data that the frozen records of one request share counts as one more frozen record. See freeze.go.
 const frozenPerFull = 5
 
-// defaultBounds holds the budgets that a node uses. A settlement that arrives before its reservation is kept as a placeholder record. A peer can hold up
-// to all*frozenPerFull reservations in compacted form, so waiting allows as many placeholders: every one of those reservations can then be settled on
-// this node before gossip has delivered any of them.
+// defaultBounds holds the budgets that a node uses. A settlement that arrives before its
+// reservation is kept as a placeholder record. A peer can hold up to all*frozenPerFull reservations
+// in compacted form, so waiting allows as many placeholders: every one of those reservations can
+// then be settled on this node before gossip has delivered any of them.
 var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 * frozenPerFull, share: 1_000_000 / 4, keys: 500_000}
 
 // ofPeers returns the bounds for records that another node has already accepted.
@@ -50,19 +52,22 @@ func (rec *reservation) budget() int {
 	return waitingBudget
 }
 
-// count returns the number of reservation records. A group's reservation has one record for each limit that is settled. Caller holds mu.
+// count returns the number of reservation records. A group's reservation has one record for each
+// limit that is settled. Caller holds mu.
 func (r *Reservations) count() int {
 	return int(r.held.Load()) - r.keyed[keysBudget] - r.keyed[resetsBudget]
 }
 
-// size returns the memory that reservations use, in units of one full record, which is about 500 bytes. Caller holds mu.
+// size returns the memory that reservations use, in units of one full record, which is about 500
+// bytes. Caller holds mu.
 func (r *Reservations) size() int {
 	frozen := r.frozen.counts[reservationsBudget]
 	return r.count() - r.states[reservationWaiting] - frozen.parts + (frozen.calls+frozen.parts+frozenPerFull-1)/frozenPerFull
 }
 
-// requests returns how many requests count against keysBudget or resetsBudget. A request has one record per limit, and each record counts as a
-// request until they are frozen (compacted). Caller holds mu.
+// requests returns how many requests count against keysBudget or resetsBudget. A request has one
+// record per limit, and each record counts as a request until they are frozen (compacted). Caller
+// holds mu.
 func (r *Reservations) requests(budget int) int {
 	frozen := r.frozen.counts[budget]
 	return r.keyed[budget] - frozen.parts + frozen.calls

@@ -11,11 +11,13 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The usage of a spending chain is split by confirmed usage: an open estimate does not decide which quota pays, and a settlement has no claim on the
-// quotas that held its estimate. See "Spending chains" in DESIGN.md. Callers hold mu, unless private.Estimates says otherwise.
+// The usage of a spending chain is split by confirmed usage: an open estimate does not decide which
+// quota pays, and a settlement has no claim on the quotas that held its estimate. See "Spending
+// chains" in DESIGN.md. Callers hold mu, unless private.Estimates says otherwise.
 
-// splitsByConfirmed reports whether these rules apply to the chain that starts at l. An older node would let a settlement keep its shares in an
-// overdrawn quota, which leaves usage unbilled. So would the end of a window whose usage is not kept.
+// splitsByConfirmed reports whether these rules apply to the chain that starts at l. An older node
+// would let a settlement keep its shares in an overdrawn quota, which leaves usage unbilled. So
+// would the end of a window whose usage is not kept.
 func (r *Reservations) splitsByConfirmed(l *limiter.Limit) bool {
 	if l == nil || l.Then == "" {
 		return false
@@ -59,7 +61,8 @@ func (e estimates) Reserved(l *limiter.Limit, key string) crdt.Milli {
 
 func (e estimates) Keys(l *limiter.Limit) []string { return e.r.shares.appendKeys(nil, l.Name) }
 
-// endedWindow returns the window of a portion's quota in which a reservation was made, if that has ended since and is still kept, or else nil.
+// endedWindow returns the window of a portion's quota in which a reservation was made, if that has
+// ended since and is still kept, or else nil.
 func (r *Reservations) endedWindow(head *reservation, p *portion) *limiter.Limit {
 	if p.limit == nil || head.Request != reservations.Reserve || p.held > 0 {
 		return nil
@@ -89,8 +92,9 @@ func (r *Reservations) roomIn(ended *limiter.Limit, head *reservation, p *portio
 	return room.Whole()
 }
 
-// moveToEndedWindows follows the payment of a split. That has counted each quota's usage in the ended window up to the quota's share of the
-// estimate, and the rest in the current one. The split may have put more or less into the ended window.
+// moveToEndedWindows follows the payment of a split. That has counted each quota's usage in the
+// ended window up to the quota's share of the estimate, and the rest in the current one. The split
+// may have put more or less into the ended window.
 func (r *Reservations) moveToEndedWindows(head *reservation, portions []portion) {
 	for _, p := range portions {
 		if p.ended != nil {

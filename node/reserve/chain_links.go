@@ -10,9 +10,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A request that spends later quotas of a chain is recorded as a head, for the first quota, and a link for each later one: see reservations.Split.
-// Clients, groups and idempotency keys refer only to the head, and the links are updated from it. A take or charge that the first quota covers has a
-// plain record. In this file, callers hold mu.
+// A request that spends later quotas of a chain is recorded as a head, for the first quota, and a
+// link for each later one: see reservations.Split. Clients, groups and idempotency keys refer only
+// to the head, and the links are updated from it. A take or charge that the first quota covers has
+// a plain record. In this file, callers hold mu.
 
 // linkID turns the ID of a head into that of a quota's link, and back.
 func linkID(id Part, limit string) Part { return xorLimit(id, "then "+limit) }
@@ -27,8 +28,8 @@ func shareID(head *reservation, limit string) Part {
 
 func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Link }
 
-// estimate returns the estimate that the caller has requested. For the first record of a spending chain, its Cost includes the shares of the later
-// quotas.
+// estimate returns the estimate that the caller has requested. For the first record of a spending
+// chain, its Cost includes the shares of the later quotas.
 func (rec *reservation) estimate() crdt.Estimate {
 	e := rec.Estimate
 	e.Apart = e.Apart || rec.inOverflow() // callers read Apart as "the key's own bucket has not paid"
@@ -36,8 +37,8 @@ func (rec *reservation) estimate() crdt.Estimate {
 	return e
 }
 
-// appendRelatives appends the IDs of the other records in a spending chain: those of the later quotas (the links) if rec is the first quota's record
-// (the head), and the head's if rec is a link.
+// appendRelatives appends the IDs of the other records in a spending chain: those of the later
+// quotas (the links) if rec is the first quota's record (the head), and the head's if rec is a link.
 func (rec *reservation) appendRelatives(parts []Part) []Part {
 	for _, s := range rec.Split.All() {
 		if rec.isLink() || s.Limit != rec.Limit {
@@ -47,8 +48,9 @@ func (rec *reservation) appendRelatives(parts []Part) []Part {
 	return parts
 }
 
-// headOf returns the record of a spending chain's first quota (the head), given that of a later quota (a link). It returns nil if the head is missing
-// or rec is not a link. As with peek, the result is read-only and short-lived.
+// headOf returns the record of a spending chain's first quota (the head), given that of a later
+// quota (a link). It returns nil if the head is missing or rec is not a link. As with peek, the
+// result is read-only and short-lived.
 func (r *Reservations) headOf(rec *reservation) *reservation {
 	if !rec.isLink() {
 		return nil
@@ -66,7 +68,8 @@ func (r *Reservations) withRelatives(parts []Part) []Part {
 	return all
 }
 
-// chainOf returns a limit and the quotas that follow it in its spending chain. It returns nil if there is no limit with that name.
+// chainOf returns a limit and the quotas that follow it in its spending chain. It returns nil if
+// there is no limit with that name.
 func (r *Reservations) chainOf(limit string) []*limiter.Limit {
 	set := r.Takes.InForce()
 	if l := set.Find(limit); l != nil {
@@ -87,8 +90,8 @@ func (r *Reservations) hasStrictShare(rec *reservation) bool {
 	})
 }
 
-// splitOf returns how an ask was divided, as an estimate or as usage. It returns nil if the first quota has paid for all of it, unless the
-// settlement has to be divided anyway.
+// splitOf returns how an ask was divided, as an estimate or as usage. It returns nil if the first
+// quota has paid for all of it, unless the settlement has to be divided anyway.
 func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, made int64) *reservations.Split {
 	isPlain := a.Chain.Spent == [crdt.MaxChain]int64{a.Chain.Spent[0]}
 	if r.isApart(a) || isPlain && (request != reservations.Reserve || !r.splitsByConfirmed(a.Limit)) {
@@ -112,7 +115,8 @@ func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, mad
 	return split
 }
 
-// ownCost returns the tokens that an ask's own limit has paid, without the shares of later quotas in its chain.
+// ownCost returns the tokens that an ask's own limit has paid, without the shares of later quotas
+// in its chain.
 func (r *Reservations) ownCost(a *limiter.Ask, split *reservations.Split) int64 {
 	if r.isUnpaidTake(a) {
 		return 0
@@ -123,7 +127,8 @@ func (r *Reservations) ownCost(a *limiter.Ask, split *reservations.Split) int64 
 	return a.Chain.Spent[0]
 }
 
-// spentBy returns how many of a record's tokens each quota of its limit's spending chain has paid, in the order of the chain.
+// spentBy returns how many of a record's tokens each quota of its limit's spending chain has paid,
+// in the order of the chain.
 func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 	used, settled := rec.Used()
 	for i, l := range r.chainOf(rec.Limit) {
@@ -139,8 +144,8 @@ func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 	return spent
 }
 
-// formerShares returns the shares of a record whose quotas are no longer in its limit's chain, or nil if there are none. If the limit no longer has a
-// chain, it returns all shares.
+// formerShares returns the shares of a record whose quotas are no longer in its limit's chain, or
+// nil if there are none. If the limit no longer has a chain, it returns all shares.
 func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 	if rec.Split == nil {
 		return nil
@@ -163,8 +168,9 @@ func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
 	return former
 }
 
-// openLinks stores the split of a cost in the new record of a chain's first quota (the head), and creates the records of the later quotas (the
-// links). Their buckets must have been charged already. It does nothing if split is nil.
+// openLinks stores the split of a cost in the new record of a chain's first quota (the head), and
+// creates the records of the later quotas (the links). Their buckets must have been charged
+// already. It does nothing if split is nil.
 func (r *Reservations) openLinks(head *reservation, a *limiter.Ask, split *reservations.Split, now int64) {
 	if split == nil {
 		return
@@ -189,7 +195,8 @@ func (r *Reservations) setSplit(head *reservation, split *reservations.Split, no
 	r.note(head, r.local())
 }
 
-// copyShare updates the record of a chain's later quota (a link) from that of the first quota (the head), and reports whether the link has changed.
+// copyShare updates the record of a chain's later quota (a link) from that of the first quota (the
+// head), and reports whether the link has changed.
 func (rec *reservation) copyShare(head *reservation) bool {
 	changed := head.Void && !rec.Void || head.duplicate && !rec.duplicate
 	rec.duplicate = head.duplicate
@@ -203,12 +210,15 @@ func (rec *reservation) copyShare(head *reservation) bool {
 	return rec.JoinSplit(&reservations.Split{Link: true, Version: head.Split.Version, Shares: []reservations.Share{head.Split.Of(rec.Limit)}}) || changed
 }
 
-// linkDelay is how long the record of a chain's first quota waits for those of the later quotas, which can arrive in other gossip frames.
+// linkDelay is how long the record of a chain's first quota waits for those of the later quotas,
+// which can arrive in other gossip frames.
 const linkDelay = 5 * time.Second
 
-// awaitsLink reports whether the record of a later, non-strict quota in a chain (the link) is missing, or is older than the division of the usage
-// that has just arrived in the first quota's record (the head). If so, it schedules another check of the head. The node that divided the usage has
-// already charged the link's bucket, so updating the link from the head would move its tokens twice. link may be nil.
+// awaitsLink reports whether the record of a later, non-strict quota in a chain (the link) is
+// missing, or is older than the division of the usage that has just arrived in the first quota's
+// record (the head). If so, it schedules another check of the head. The node that divided the usage
+// has already charged the link's bucket, so updating the link from the head would move its tokens
+// twice. link may be nil.
 func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int64) bool {
 	if head.Split == nil || head.Split.Version == 0 || head.Void {
 		return false
@@ -245,8 +255,9 @@ func (r *Reservations) reviewAwaiting() {
 	r.awaiting = nil
 }
 
-// follow brings the records of a spending chain in line with its first record, the head: all later records (the links) if rec is the head, and
-// otherwise only rec. It moves no tokens. If create is true, it creates the links that are missing. If the original of such a link arrives later, the
+// follow brings the records of a spending chain in line with its first record, the head: all later
+// records (the links) if rec is the head, and otherwise only rec. It moves no tokens. If create is
+// true, it creates the links that are missing. If the original of such a link arrives later, the
 // two merge. hasSplit is true if this node has just divided the usage among the quotas.
 func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool) {
 	update := func(link, head *reservation) {
@@ -283,8 +294,9 @@ func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool
 	}
 }
 
-// isApplied reports whether all charges and refunds of a record, including those for the later quotas of its spending chain, have reached the
-// buckets. It calls peek, which reuses its memory, so a rec that came from peek is invalid afterwards.
+// isApplied reports whether all charges and refunds of a record, including those for the later
+// quotas of its spending chain, have reached the buckets. It calls peek, which reuses its memory,
+// so a rec that came from peek is invalid afterwards.
 func (r *Reservations) isApplied(rec *reservation, now int64) bool {
 	applied := rec.Known() && rec.Target(now) == rec.Net() && !rec.AwaitsSplit()
 	id, own := rec.ID, rec.Limit
@@ -301,8 +313,9 @@ func (r *Reservations) isApplied(rec *reservation, now int64) bool {
 	return applied
 }
 
-// needsCoordinator reports whether an operation with an idempotency key turns out to affect a strict quota of a chain. If so, it sets
-// Chain.ReachesStrict in that ask. For a new take, only the draw from the buckets can show this.
+// needsCoordinator reports whether an operation with an idempotency key turns out to affect a
+// strict quota of a chain. If so, it sets Chain.ReachesStrict in that ask. For a new take, only the
+// draw from the buckets can show this.
 func (r *Reservations) needsCoordinator(op *limiter.Operation) bool {
 	for i := range op.Asks {
 		a := &op.Asks[i]

@@ -10,11 +10,12 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A settlement of a spending chain replicates only its total usage. One node then divides that among the quotas of the chain, and moves all the
-// tokens in one step. In this file, callers hold mu.
+// A settlement of a spending chain replicates only its total usage. One node then divides that
+// among the quotas of the chain, and moves all the tokens in one step. In this file, callers hold mu.
 
-// awaitsSplit reports whether the usage of a record has yet to be divided among the quotas of its spending chain. For a record without shares,
-// that is needed only when the usage exceeds what it has paid.
+// awaitsSplit reports whether the usage of a record has yet to be divided among the quotas of its
+// spending chain. For a record without shares, that is needed only when the usage exceeds what it
+// has paid.
 func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	if rec.Split != nil {
 		return rec.AwaitsSplit()
@@ -28,13 +29,15 @@ func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	return l != nil && l.Then != ""
 }
 
-// leaderVersion is a bit that the leader of strict limits sets in the version of each split (a division of usage among a chain's quotas) that it
-// makes. The highest version wins a merge, so the leader's splits outrank all others.
+// leaderVersion is a bit that the leader of strict limits sets in the version of each split (a
+// division of usage among a chain's quotas) that it makes. The highest version wins a merge, so the
+// leader's splits outrank all others.
 const leaderVersion = 1 << 62
 
-// resolveChain divides a record's usage among the quotas of its spending chain if this node may do so (see maySplit), and updates the records of the
-// later quotas. It returns false if the usage still has to be divided. settledHere is true if this node has just received the settlement from the
-// client.
+// resolveChain divides a record's usage among the quotas of its spending chain if this node may do
+// so (see maySplit), and updates the records of the later quotas. It returns false if the usage
+// still has to be divided. settledHere is true if this node has just received the settlement from
+// the client.
 func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere bool) bool {
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
@@ -48,8 +51,9 @@ func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere boo
 	return true
 }
 
-// payReplacement is called for a duplicate attempt of a request, which is about to be undone. It charges the later quotas of the spending chain for
-// the attempt that counts instead. That must happen before the duplicate is refunded, because a refund can stop at a usage of zero.
+// payReplacement is called for a duplicate attempt of a request, which is about to be undone. It
+// charges the later quotas of the spending chain for the attempt that counts instead. That must
+// happen before the duplicate is refunded, because a refund can stop at a usage of zero.
 func (r *Reservations) payReplacement(void *reservation, now int64) {
 	for _, head := range r.activeAttempts(void.ID) {
 		if head.Void || !r.resolveChain(head, now, false) {
@@ -63,7 +67,8 @@ func (r *Reservations) payReplacement(void *reservation, now int64) {
 	}
 }
 
-// portion is the state of one quota while a settlement's usage is being divided among the quotas of a spending chain.
+// portion is the state of one quota while a settlement's usage is being divided among the quotas of
+// a spending chain.
 type portion struct {
 	reservations.Share
 	limit *limiter.Limit // nil if the quota is no longer in the chain
@@ -74,10 +79,11 @@ type portion struct {
 	usedBefore int64          // the part of Used that counts in the ended window
 }
 
-// maySplit reports whether this node may try to divide a settlement among the quotas of its spending chain. head is the first quota's record.
-// Normally the owner does that, which is the node that applies the reservation's charges and refunds, or the leader does if the chain has a strict
-// quota. If no strict quota is involved yet, the owner also tries when it has received the settlement itself or cannot reach a leader, because the
-// ordinary quotas may cover the usage.
+// maySplit reports whether this node may try to divide a settlement among the quotas of its
+// spending chain. head is the first quota's record. Normally the owner does that, which is the node
+// that applies the reservation's charges and refunds, or the leader does if the chain has a strict
+// quota. If no strict quota is involved yet, the owner also tries when it has received the
+// settlement itself or cannot reach a leader, because the ordinary quotas may cover the usage.
 func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
 	isStrict := r.isStrict(head) || r.hasStrictShare(head) || head.isUnpaid()
 	if !r.leadsToStrict(head.Limit) && !r.hasStrictShare(head) {
@@ -90,8 +96,8 @@ func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
 	return (settledHere || !hasLeader) && r.answersFor(head)
 }
 
-// trySplit divides a settlement among the quotas of its spending chain, and charges their buckets. head is the first quota's record. It returns false
-// if that has to wait, or is up to another node.
+// trySplit divides a settlement among the quotas of its spending chain, and charges their buckets.
+// head is the first quota's record. It returns false if that has to wait, or is up to another node.
 func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) bool {
 	if !r.Takes.KnowsTime() || !r.maySplit(head, settledHere) {
 		return false
@@ -129,8 +135,9 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	return true
 }
 
-// splitVersion returns the version for a new split (a division of usage among a chain's quotas). The parameter made is the record's creation time in
-// Unix seconds. The leader's splits have the highest versions. The others are ordered by time, and a hash of the writer ID breaks ties.
+// splitVersion returns the version for a new split (a division of usage among a chain's quotas).
+// The parameter made is the record's creation time in Unix seconds. The leader's splits have the
+// highest versions. The others are ordered by time, and a hash of the writer ID breaks ties.
 func (r *Reservations) splitVersion(made int64) uint64 {
 	version := uint64(min(max(1, r.Wall().UnixMilli()-made*1000), 1<<26-1))<<16 | crdt.Mix(uint64(r.Writer), 1)&0xffff
 	if r.draft != nil {
@@ -139,8 +146,9 @@ func (r *Reservations) splitVersion(made int64) uint64 {
 	return version
 }
 
-// portionsOf returns the quotas of a reservation's spending chain in order, and then former quotas of the chain that hold a part of its estimate. It
-// reports whether this node has the records of all quotas with a share.
+// portionsOf returns the quotas of a reservation's spending chain in order, and then former quotas
+// of the chain that hold a part of its estimate. It reports whether this node has the records of
+// all quotas with a share.
 func (r *Reservations) portionsOf(head *reservation) (portions []portion, complete bool) {
 	for _, l := range r.chainOf(head.Limit) {
 		portions = append(portions, portion{Share: reservations.Share{Limit: l.Name}, limit: l})
@@ -171,8 +179,8 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 	return portions, complete
 }
 
-// divide sets the field Used of each portion, as if the estimate were released and the actual usage were then charged to the chain. It reports
-// whether that charge reaches a strict quota.
+// divide sets the field Used of each portion, as if the estimate were released and the actual usage
+// were then charged to the chain. It reports whether that charge reaches a strict quota.
 func (r *Reservations) divide(head *reservation, portions []portion, used int64) (strict bool) {
 	byConfirmed := r.splitsByConfirmed(portions[0].limit)
 	if byConfirmed {
@@ -199,8 +207,9 @@ func (r *Reservations) divide(head *reservation, portions []portion, used int64)
 	return strict
 }
 
-// divideEstimate divides the usage up to the estimate, if some of that is no longer in a current bucket. After the end of a window, the confirmed
-// usage of that window decides. After a reset or an edit, the shares of the estimate are filled in order.
+// divideEstimate divides the usage up to the estimate, if some of that is no longer in a current
+// bucket. After the end of a window, the confirmed usage of that window decides. After a reset or
+// an edit, the shares of the estimate are filled in order.
 func (r *Reservations) divideEstimate(head *reservation, portions []portion, used int64, hasEnded bool) (strict bool) {
 	if hasEnded {
 		used = min(used, head.estimate().Cost)
@@ -234,8 +243,9 @@ func (p *portion) usedNow() int64 {
 	return max(0, p.Used-p.past)
 }
 
-// room returns how much of a settlement fits into a quota's current bucket. Unless the chain is split by confirmed usage, that is at least what the
-// quota has reserved, even if it has gone into debt since.
+// room returns how much of a settlement fits into a quota's current bucket. Unless the chain is
+// split by confirmed usage, that is at least what the quota has reserved, even if it has gone into
+// debt since.
 func (r *Reservations) room(head *reservation, p *portion) int64 {
 	b := r.Takes.LookAt(p.limit, head.Key)
 	if b.Limit.Unlimited {

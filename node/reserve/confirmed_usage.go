@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Confirmed returns the usage of a key in the current window of the limit l, without the estimates of open reservations. Unlike Reserved, it also accounts
-// for tokens that a reservation's owner has yet to give back to the bucket. final is false while a settlement could still change the usage.
+// Confirmed returns the usage of a key in the current window of the limit l, without the estimates
+// of open reservations. Unlike Reserved, it also accounts for tokens that a reservation's owner has
+// yet to give back to the bucket. final is false while a settlement could still change the usage.
 func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
 	r.mu.Lock() // so that the bucket matches what the records say they have taken from it
 	defer r.mu.Unlock()
@@ -34,7 +35,8 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 	return used, final
 }
 
-// isFinal reports whether a reservation will not change its bucket again. An expired reservation is not final, because it can still be settled.
+// isFinal reports whether a reservation will not change its bucket again. An expired reservation is
+// not final, because it can still be settled.
 func (rec *reservation) isFinal() bool {
 	_, settled := rec.Used()
 	return rec.Apart || settled && rec.Net() == rec.Target(0) && !rec.AwaitsSplit()
@@ -53,8 +55,8 @@ func (rec *reservation) isListed() bool {
 	return rec.share != nil && (rec.share.unsettled == rec || rec.prevUnsettled != nil)
 }
 
-// listUnsettled adds a reservation to its key's list of records that are not final. If the parameter listed is false, it removes the reservation instead.
-// Caller holds Reservations.mu.
+// listUnsettled adds a reservation to its key's list of records that are not final. If the
+// parameter listed is false, it removes the reservation instead. Caller holds Reservations.mu.
 func (rec *reservation) listUnsettled(listed bool) {
 	k := rec.share
 	if k == nil || listed == rec.isListed() {

@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Cut keeps the records and the buckets of a backup or a snapshot consistent while requests go on. All records are saved first. Then each bucket is copied
-// under the lock of the Reservations, together with those of its records that have changed since. It is for use within this module.
+// Cut keeps the records and the buckets of a backup or a snapshot consistent while requests go on.
+// All records are saved first. Then each bucket is copied under the lock of the Reservations,
+// together with those of its records that have changed since. It is for use within this module.
 type Cut struct {
 	r       *Reservations
 	size    int                          // maximum bytes in a batch
@@ -21,7 +22,8 @@ type Cut struct {
 	added   bool
 }
 
-// BeginCut starts to track changes of records. size is the maximum number of bytes in a batch. The caller must call End.
+// BeginCut starts to track changes of records. size is the maximum number of bytes in a batch. The
+// caller must call End.
 func BeginCut(r *Reservations, size int) *Cut {
 	c := &Cut{r: r, size: size, changed: map[bucketName]map[Part]bool{}}
 	c.Lock()
@@ -76,8 +78,8 @@ func (c *Cut) add(rec *reservations.Reservation) {
 	}
 }
 
-// End stops the tracking. It returns the batches that Copied has packed, together with the records in the batches that it is given, leaving out empty
-// batches. It may be called more than once.
+// End stops the tracking. It returns the batches that Copied has packed, together with the records
+// in the batches that it is given, leaving out empty batches. It may be called more than once.
 func (c *Cut) End(saved ...[]byte) [][]byte {
 	c.Lock()
 	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
@@ -93,7 +95,8 @@ func (c *Cut) End(saved ...[]byte) [][]byte {
 	return slices.DeleteFunc(all, func(batch []byte) bool { return len(batch) == 0 })
 }
 
-// belongsTo reports whether bucket is for the window that holds a record's estimate. The bucket must have the record's limit and key.
+// belongsTo reports whether bucket is for the window that holds a record's estimate. The bucket
+// must have the record's limit and key.
 func (r *Reservations) belongsTo(rec *reservation, bucket *crdt.Bucket) bool {
 	if !bucket.IsQuota() {
 		return r.windowOf(rec) == 0

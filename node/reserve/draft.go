@@ -12,9 +12,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// draft is the working copy in which the leader of strict limits executes requests before the Raft log commits them. An edit is the change that one
-// log entry makes. draft implements private.Draft with a second Reservations table, which copies a record from the node's own table when it first
-// looks the record up. That second table does no periodic work, and holds a record only until its last change is committed.
+// draft is the working copy in which the leader of strict limits executes requests before the Raft
+// log commits them. An edit is the change that one log entry makes. draft implements private.Draft
+// with a second Reservations table, which copies a record from the node's own table when it first
+// looks the record up. That second table does no periodic work, and holds a record only until its
+// last change is committed.
 type draft struct {
 	table   *Reservations // the second table
 	base    *Reservations // the node's own table, which is locked during an edit
@@ -81,7 +83,8 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 	return e, changed
 }
 
-// reviewQueued applies the charges and refunds that the queued records still require, as the next tick would in the node's own table.
+// reviewQueued applies the charges and refunds that the queued records still require, as the next
+// tick would in the node's own table.
 func (d *draft) reviewQueued() {
 	r := d.table
 	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more records
@@ -94,9 +97,10 @@ func (d *draft) reviewQueued() {
 	r.queue = nil
 }
 
-// packRecords encodes the records that this edit has looked up, for its Raft log entry. It opens their buckets, which puts those into the entry too,
-// so that no node gets a record without the bucket changes that it accounts for. It marks the settled amounts as final, so that they outrank a
-// different amount that a rejoining node may bring.
+// packRecords encodes the records that this edit has looked up, for its Raft log entry. It opens
+// their buckets, which puts those into the entry too, so that no node gets a record without the
+// bucket changes that it accounts for. It marks the settled amounts as final, so that they outrank
+// a different amount that a rejoining node may bring.
 func (d *draft) packRecords(number uint64) []byte {
 	var packer reservations.Packer
 	var asks []limiter.Ask
@@ -127,8 +131,8 @@ func (d *draft) Release(number uint64) {
 	}
 }
 
-// load copies all attempts of a request from the node's own table into the working copy, once per edit. It does nothing unless r is the table of a
-// working copy.
+// load copies all attempts of a request from the node's own table into the working copy, once per
+// edit. It does nothing unless r is the table of a working copy.
 func (r *Reservations) load(id reservations.ID) {
 	d := r.draft
 	h := hash(id[:])
@@ -175,8 +179,8 @@ func (d *draft) merge(from *reservation) {
 	}
 }
 
-// openHolds returns the tokens that a key's open reservations hold, by deadline. If both the working copy and the node's own table have a record, it
-// uses the working copy's version.
+// openHolds returns the tokens that a key's open reservations hold, by deadline. If both the
+// working copy and the node's own table have a record, it uses the working copy's version.
 func (d *draft) openHolds(limit, key string) []hold {
 	var sum keyShare
 	if k := d.base.shares.find(limit, key); k != nil {
@@ -203,8 +207,9 @@ func (d *draft) openHolds(limit, key string) []hold {
 	return sum.open
 }
 
-// unsettled iterates over the records of a key that may still change their bucket. In the leader's working copy, it includes those of the node's own
-// table. The records must not be changed. Caller holds mu.
+// unsettled iterates over the records of a key that may still change their bucket. In the leader's
+// working copy, it includes those of the node's own table. The records must not be changed. Caller
+// holds mu.
 func (r *Reservations) unsettled(limit, key string) iter.Seq[*reservation] {
 	return func(yield func(*reservation) bool) {
 		for rec := r.shares.firstUnsettled(limit, key); rec != nil; rec = rec.nextUnsettled {

@@ -87,7 +87,8 @@ func (l *testLeader) play(seed uint64) (result string) {
 	return result
 }
 
-// Results must not depend on how many entries are uncommitted, and the node's own table must show exactly the committed entries.
+// Results must not depend on how many entries are uncommitted, and the node's own table must show
+// exactly the committed entries.
 func TestWorkingCopyIsIndependentOfCommits(t *testing.T) {
 	seeds.Run(t, 30, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
@@ -138,7 +139,8 @@ func TestUnpaidAttemptsOfSeveralNodesArePaidOnce(t *testing.T) {
 	})
 }
 
-// Gossip can deliver the voided attempt before the leader's own. A caller that was told to use a new key would be charged twice.
+// Gossip can deliver the voided attempt before the leader's own. A caller that was told to use a
+// new key would be charged twice.
 func TestARetryOfAChargeThatTheLeaderHasTakenOverIsARepetition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, cutOff := newTestLeader(t), newTestLeader(t)

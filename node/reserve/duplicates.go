@@ -13,9 +13,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Two nodes can make the same renewal, or the same reservation with an idempotency key, with different deadlines and therefore different IDs. No node
-// knows which ID the caller has. So one attempt, the holder, keeps the estimate, and the others count as expired, but can still be settled and
-// renewed. If several attempts are settled, the largest usage counts, as it does for several settlements of one ID.
+// Two nodes can make the same renewal, or the same reservation with an idempotency key, with
+// different deadlines and therefore different IDs. No node knows which ID the caller has. So one
+// attempt, the holder, keeps the estimate, and the others count as expired, but can still be
+// settled and renewed. If several attempts are settled, the largest usage counts, as it does for
+// several settlements of one ID.
 
 // Target is like reservations.Reservation.Target, but treats a duplicate as expired.
 func (rec *reservation) Target(now int64) int64 {
@@ -25,8 +27,9 @@ func (rec *reservation) Target(now int64) int64 {
 	return rec.Reservation.Target(now)
 }
 
-// compareHolders orders the attempts of a reservation so that the greatest is the holder, the one that keeps the estimate. Void (canceled) attempts
-// lose. Of the others, the largest settlement wins, and then the latest deadline.
+// compareHolders orders the attempts of a reservation so that the greatest is the holder, the one
+// that keeps the estimate. Void (canceled) attempts lose. Of the others, the largest settlement
+// wins, and then the latest deadline.
 func compareHolders(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
@@ -38,8 +41,9 @@ func compareHolders(a, b *reservation) int {
 	)
 }
 
-// expireDuplicates chooses which attempt of a changed reservation keeps the estimate. It marks the other attempts as duplicates, which count as
-// expired. If they are settled, it marks them as void, so that their usage is undone. Caller holds mu.
+// expireDuplicates chooses which attempt of a changed reservation keeps the estimate. It marks the
+// other attempts as duplicates, which count as expired. If they are settled, it marks them as void,
+// so that their usage is undone. Caller holds mu.
 func (r *Reservations) expireDuplicates(of *reservation) {
 	all := r.attempts(of.ID)
 	if len(all) < 2 || of.Request != reservations.Reserve || of.isLink() {
@@ -66,8 +70,9 @@ func (r *Reservations) expireDuplicates(of *reservation) {
 	}
 }
 
-// recordRequests adds an already settled record to a reservation for each quota of its group that counts requests. Such quotas normally have no
-// record. With one, a reservation that a retry has made twice counts only once in those quotas too. Caller holds mu.
+// recordRequests adds an already settled record to a reservation for each quota of its group that
+// counts requests. Such quotas normally have no record. With one, a reservation that a retry has
+// made twice counts only once in those quotas too. Caller holds mu.
 func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.ID) (parts []Part) {
 	now, _ := base.Made()
 	for i := range op.Asks {
@@ -86,5 +91,6 @@ func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.I
 	return parts
 }
 
-// countsRequests reports whether a part was created by recordRequests. The ID of such a part has a checksum of 0, because no caller settles it.
+// countsRequests reports whether a part was created by recordRequests. The ID of such a part has a
+// checksum of 0, because no caller settles it.
 func (rec *reservation) countsRequests() bool { return rec.ID == withStamp(rec.ID, 0) }

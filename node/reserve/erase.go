@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// erasureAhead is the number of seconds by which the time of an erasure may be ahead of this node's clock.
+// erasureAhead is the number of seconds by which the time of an erasure may be ahead of this node's
+// clock.
 const erasureAhead = 2
 
 // PurgeErased forgets the reservations that erased customers made before their erasure.
@@ -27,14 +28,15 @@ func (r *Reservations) PurgeErased() {
 	r.rewriteSegments() // they may also have records that were forgotten before the erasure
 }
 
-// isErased reports whether a reservation was made before its customer's erasure. If so, it marks the reservation's segment to be stored again. An ID
-// has a resolution of one second, so a reservation from the second of the erasure counts as made before it.
+// isErased reports whether a reservation was made before its customer's erasure. If so, it marks
+// the reservation's segment to be stored again. An ID has a resolution of one second, so a
+// reservation from the second of the erasure counts as made before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
 	return r.isErasedAt(rec, r.Takes.Erasure(rec.Limit, rec.Key).At)
 }
 
-// isErasedAsMade is like isErased, but uses the key names that the limit had when the reservation was made. It returns false if this node does not
-// know them.
+// isErasedAsMade is like isErased, but uses the key names that the limit had when the reservation
+// was made. It returns false if this node does not know them.
 func (r *Reservations) isErasedAsMade(rec *reservation) bool {
 	return rec.fresh && rec.limit != nil && r.isErasedAt(&rec.Reservation, rec.limit.Erasure(rec.Key).At)
 }
@@ -49,9 +51,11 @@ func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) 
 	return true
 }
 
-// mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing. rec is a part that this node has. The result is
-// true if rec was made before the latest erasure. A renewal in a new window gets a later creation time, so the result is also true if this node made
-// rec, or has had it for Config.Quiet, after which the missing parts can no longer be in transit. Caller holds mu.
+// mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing.
+// rec is a part that this node has. The result is true if rec was made before the latest erasure. A
+// renewal in a new window gets a later creation time, so the result is also true if this node made
+// rec, or has had it for Config.Quiet, after which the missing parts can no longer be in transit.
+// Caller holds mu.
 func (r *Reservations) mayHaveLostParts(rec *reservation) bool {
 	return r.erased > 0 && (rec.made() <= r.erased || rec.AppliedBy(r.Writer) || r.local()-rec.linkedAt >= int64(r.Quiet))
 }

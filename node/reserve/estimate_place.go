@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// This file reads what package estimate needs to locate an estimate. It reads the history of edits, so callers must hold no lock of the store.
+// This file reads what package estimate needs to locate an estimate. It reads the history of edits,
+// so callers must hold no lock of the store.
 
 // scope is what decides which estimates a key's bucket holds.
 type scope struct {
@@ -17,7 +18,8 @@ type scope struct {
 	limit *limiter.Limit
 }
 
-// scopeOf returns the scope of a key in the window of l, without the previous window. The caller has read resetAt from the key's bucket.
+// scopeOf returns the scope of a key in the window of l, without the previous window. The caller
+// has read resetAt from the key's bucket.
 func scopeOf(l *limiter.Limit, key string, resetAt int64) scope {
 	s := scope{limit: l, Scope: estimate.Scope{
 		Current: estimate.Bucket{Counter: counterOf(l), ResetAt: resetAt}, Start: l.Start().Unix(),
@@ -29,7 +31,8 @@ func scopeOf(l *limiter.Limit, key string, resetAt int64) scope {
 	return s
 }
 
-// withHistory returns the source of an estimate that was made in the given Unix second, with what the history of edits says about it.
+// withHistory returns the source of an estimate that was made in the given Unix second, with what
+// the history of edits says about it.
 func (r *Reservations) withHistory(l *limiter.Limit, made int64, from source) estimate.Source {
 	e := estimate.Source{Counter: from.counter, Made: made, TakenAt: from.takenAt}
 	if l.Window != crdt.NoWindow && r.TookOver != nil && from.takenAt <= r.editedAt() {
@@ -42,7 +45,8 @@ func (r *Reservations) withHistory(l *limiter.Limit, made int64, from source) es
 	return e
 }
 
-// wasEditedSince reports whether an edit has given l another bucket than the one in which it counted at a time in Unix milliseconds.
+// wasEditedSince reports whether an edit has given l another bucket than the one in which it
+// counted at a time in Unix milliseconds.
 func (r *Reservations) wasEditedSince(l *limiter.Limit, at int64) bool {
 	return r.IsSetAside != nil && r.IsSetAside(l.Name, at, l.Start())
 }
@@ -76,7 +80,8 @@ func (r *Reservations) locateWith(l *limiter.Limit, rec *reservation, resetAt fu
 	return s.Locate(e)
 }
 
-// isCounted reports whether a key's bucket in l is the one that an estimate was taken from, and has not been reset since.
+// isCounted reports whether a key's bucket in l is the one that an estimate was taken from, and has
+// not been reset since.
 func (r *Reservations) isCounted(l *limiter.Limit, key string, from source) bool {
 	s := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	e := r.withHistory(l, s.Start, from)

@@ -24,7 +24,8 @@ func (r *Reservations) changeOf(l *limiter.Limit, rec *reservation, net, more in
 	return c
 }
 
-// execute makes one step of estimate.Plan. The key is that of the record's bucket, in the form in which l stores it. Caller holds mu.
+// execute makes one step of estimate.Plan. The key is that of the record's bucket, in the form in
+// which l stores it. Caller holds mu.
 func (r *Reservations) execute(l *limiter.Limit, rec *reservation, key string, s estimate.Step) {
 	if s.Tokens == 0 {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Each take from a spending chain may need the sum of a key's estimates. So the first one adds them up, and each change of a record then updates that
-// sum. In this file, callers hold mu.
+// Each take from a spending chain may need the sum of a key's estimates. So the first one adds them
+// up, and each change of a record then updates that sum. In this file, callers hold mu.
 
 // The windows of a quota that have a sum.
 const (
@@ -17,14 +17,16 @@ const (
 	summedWindows
 )
 
-// estimateSum is the sum of a key's estimates in one window. If its Scope or editedAt changes, they are added up again.
+// estimateSum is the sum of a key's estimates in one window. If its Scope or editedAt changes, they
+// are added up again.
 type estimateSum struct {
 	scope    // its limit is nil if nothing has asked for the sum
 	editedAt int64
 	tokens   int64
 }
 
-// estimated returns the tokens in a key's bucket that are not confirmed usage of that quota, leaving out one record, which may be nil.
+// estimated returns the tokens in a key's bucket that are not confirmed usage of that quota,
+// leaving out one record, which may be nil.
 func (r *Reservations) estimated(l *limiter.Limit, key string, except *reservation) crdt.Milli {
 	sum := estimateSum{scope: scopeOf(l, key, r.Takes.ResetAt(l, key)), editedAt: r.editedAt()}
 	tokens := r.committed().sumOf(key, sum) - r.addend(&sum, except)
@@ -62,7 +64,8 @@ func (r *Reservations) sumOf(key string, empty estimateSum) int64 {
 	return sum.tokens
 }
 
-// addend returns what a record adds to a sum. The usage of a settlement is confirmed only once it has been divided. rec may be nil.
+// addend returns what a record adds to a sum. The usage of a settlement is confirmed only once it
+// has been divided. rec may be nil.
 func (r *Reservations) addend(sum *estimateSum, rec *reservation) int64 {
 	if sum.limit == nil || rec == nil || !rec.isListed() || rec.inOverflow() {
 		return 0

@@ -9,13 +9,16 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// Most records are finished, and are only kept until their retention ends. To save memory, those are frozen: they keep their index in
-// Reservations.places, but their fields move into one compact string for the whole call (freeze_encoding.go).
+// Most records are finished, and are only kept until their retention ends. To save memory, those
+// are frozen: they keep their index in Reservations.places, but their fields move into one compact
+// string for the whole call (freeze_encoding.go).
 //
-// The methods find, attempts and partsOf thaw (decode) the records that they return, and the next tick freezes those again. So a *reservation is
-// valid only until mu is released. Code that only reads uses Reservations.at or Reservations.peek, which do not thaw.
+// The methods find, attempts and partsOf thaw (decode) the records that they return, and the next
+// tick freezes those again. So a *reservation is valid only until mu is released. Code that only
+// reads uses Reservations.at or Reservations.peek, which do not thaw.
 
-// place is an element of Reservations.places, whose index is the record's item number in gossip. It holds a full record, a frozen one, or nothing.
+// place is an element of Reservations.places, whose index is the record's item number in gossip. It
+// holds a full record, a frozen one, or nothing.
 type place struct {
 	rec     *reservation
 	call    uint32 // for a frozen record, the number of its string in Reservations.frozen; otherwise 0
@@ -42,14 +45,15 @@ func (s *scratch) empty() *reservation {
 	return &s.reservation
 }
 
-// isFinished reports whether a record is settled, and the resulting charge or refund has been applied to its bucket.
+// isFinished reports whether a record is settled, and the resulting charge or refund has been
+// applied to its bucket.
 func (rec *reservation) isFinished() bool {
 	_, settled := rec.Used()
 	return settled && rec.isFinal()
 }
 
-// freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate to update the
-// record's state.
+// freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller
+// holds mu, and has called restate to update the record's state.
 func (r *Reservations) freeze(rec *reservation) bool {
 	if rec.queued || !rec.isFinished() {
 		return false
@@ -63,9 +67,10 @@ func (r *Reservations) freeze(rec *reservation) bool {
 // maxSpare is the maximum number of records that retire keeps for reuse.
 const maxSpare = 256
 
-// retire freezes a finished record at once, while it is in the CPU's cache, instead of at the next tick. It keeps the record's memory for newRecord.
-// If a queue still points to that memory, the record that reuses it is checked once more for a pending charge or refund, which is harmless. Caller
-// holds mu, and must not use rec again.
+// retire freezes a finished record at once, while it is in the CPU's cache, instead of at the next
+// tick. It keeps the record's memory for newRecord. If a queue still points to that memory, the
+// record that reuses it is checked once more for a pending charge or refund, which is harmless.
+// Caller holds mu, and must not use rec again.
 func (r *Reservations) retire(rec *reservation, now int64) {
 	if rec.place == 0 || !rec.Known() || !rec.isFinished() || rec.Split != nil {
 		return
@@ -79,7 +84,8 @@ func (r *Reservations) retire(rec *reservation, now int64) {
 	}
 }
 
-// skipReview takes a record that needs no charge or refund off the queue again, if it is the last one there. Caller holds mu.
+// skipReview takes a record that needs no charge or refund off the queue again, if it is the last
+// one there. Caller holds mu.
 func (r *Reservations) skipReview(rec *reservation) {
 	if last := len(r.queue) - 1; last >= 0 && r.queue[last] == rec {
 		rec.queued = false
@@ -100,8 +106,8 @@ func (r *Reservations) newRecord() (rec *reservation) {
 	return rec
 }
 
-// thaw returns the full record at an index of r.places, which must be in use. If the record is frozen (compacted), it is decoded and stored as a full
-// record again. Caller holds mu.
+// thaw returns the full record at an index of r.places, which must be in use. If the record is
+// frozen (compacted), it is decoded and stored as a full record again. Caller holds mu.
 func (r *Reservations) thaw(at uint32) *reservation {
 	p := &r.places[at]
 	if p.rec != nil {
@@ -116,8 +122,9 @@ func (r *Reservations) thaw(at uint32) *reservation {
 	return rec
 }
 
-// The method at returns the record at an index of r.places, or nil. A frozen (compacted) record is decoded into scratch memory and stays frozen. So
-// the result must not be changed, and is valid only until the next call of r.at or r.peek. Caller holds mu.
+// The method at returns the record at an index of r.places, or nil. A frozen (compacted) record is
+// decoded into scratch memory and stays frozen. So the result must not be changed, and is valid
+// only until the next call of r.at or r.peek. Caller holds mu.
 func (r *Reservations) at(at uint32) *reservation {
 	if int(at) >= len(r.places) {
 		return nil
@@ -131,10 +138,12 @@ func (r *Reservations) at(at uint32) *reservation {
 	return rec
 }
 
-// prefixOf returns the first 8 bytes of an ID as a key for Reservations.byHash. Maps are faster with keys of this size.
+// prefixOf returns the first 8 bytes of an ID as a key for Reservations.byHash. Maps are faster
+// with keys of this size.
 func prefixOf(id *reservations.ID) uint64 { return binary.LittleEndian.Uint64(id[:]) }
 
-// active returns the record with an ID, or nil if this table lacks it or has it only in frozen (compacted) form. Caller holds mu.
+// active returns the record with an ID, or nil if this table lacks it or has it only in frozen
+// (compacted) form. Caller holds mu.
 func (r *Reservations) active(id reservations.ID) *reservation {
 	rec := r.byHash[prefixOf(&id)]
 	for rec != nil && rec.ID != id {
@@ -160,7 +169,8 @@ func (r *Reservations) placeOf(id reservations.ID) uint32 {
 // peek is like Reservations.at, but looks the record up by its ID.
 func (r *Reservations) peek(id reservations.ID) *reservation { return r.at(r.placeOf(id)) }
 
-// find returns the record with an ID, or nil. It thaws a frozen record, so the caller may change it. Caller holds mu.
+// find returns the record with an ID, or nil. It thaws a frozen record, so the caller may change
+// it. Caller holds mu.
 func (r *Reservations) find(id reservations.ID) *reservation {
 	if at := r.placeOf(id); at != 0 {
 		return r.thaw(at)
@@ -168,7 +178,8 @@ func (r *Reservations) find(id reservations.ID) *reservation {
 	return nil
 }
 
-// attempts returns all attempts of a request: the records whose IDs start with the same hash as id. It thaws them. Caller holds mu.
+// attempts returns all attempts of a request: the records whose IDs start with the same hash as id.
+// It thaws them. Caller holds mu.
 func (r *Reservations) attempts(id reservations.ID) []*reservation {
 	for _, at := range r.frozen.attempts(hash(id[:])) {
 		r.thaw(at)
@@ -187,8 +198,8 @@ func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
 	return all
 }
 
-// partsOf returns the first of the records that make up one reservation, or nil. The others are linked through reservation.sibling. It thaws any that
-// are frozen. Caller holds mu.
+// partsOf returns the first of the records that make up one reservation, or nil. The others are
+// linked through reservation.sibling. It thaws any that are frozen. Caller holds mu.
 func (r *Reservations) partsOf(f family) *reservation {
 	r.loadFamily(f)
 	for _, at := range r.frozen.partsOf(f) {
@@ -206,7 +217,8 @@ func (r *Reservations) attach(rec *reservation) {
 	}
 }
 
-// detach removes a full record from the indexes. It sets rec.place to 0, so that the queues that still point to the record skip it.
+// detach removes a full record from the indexes. It sets rec.place to 0, so that the queues that
+// still point to the record skip it.
 func (r *Reservations) detach(rec *reservation) {
 	h := prefixOf(&rec.ID)
 	first := r.byHash[h]

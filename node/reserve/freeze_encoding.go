@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// frozenRecords holds the records that are finished and stored in less memory (see freeze.go). Each is a part of package compact, with this body:
+// frozenRecords holds the records that are finished and stored in less memory (see freeze.go). Each
+// is a part of package compact, with this body:
 //
 //	┌ check 4 │ bytes shared with the call's key │ rest of the key: text │ used │ numbers… │ P and N of each slot │ split ┐
 //
@@ -88,8 +89,8 @@ func appendBody(b []byte, rec *reservation, h *compact.Header) []byte {
 	return rec.Split.Append(b)
 }
 
-// read decodes one record of the call with the given number into rec, which must be empty. The parameter place is the record's index in
-// Reservations.places.
+// read decodes one record of the call with the given number into rec, which must be empty. The
+// parameter place is the record's index in Reservations.places.
 func (c *frozenRecords) read(number, place uint32, rec *reservation) compact.Header {
 	h, shared, body := c.calls.Read(number, place)
 	s := &shared.Fields
@@ -124,7 +125,8 @@ func (c *frozenRecords) read(number, place uint32, rec *reservation) compact.Hea
 	return h
 }
 
-// take is like the read method, and also removes the record. Removing a call's last record removes the call.
+// take is like the read method, and also removes the record. Removing a call's last record removes
+// the call.
 func (c *frozenRecords) take(number, place uint32, rec *reservation) {
 	h := c.read(number, place, rec)
 	c.counts[h.Budget].parts--
@@ -139,5 +141,6 @@ func (c *frozenRecords) partsOf(f family) []uint32 {
 	return h.Places()
 }
 
-// attempts returns the indexes in Reservations.places of the frozen records whose IDs start with the given hash.
+// attempts returns the indexes in Reservations.places of the frozen records whose IDs start with
+// the given hash.
 func (c *frozenRecords) attempts(of hash) []uint32 { return c.calls.Attempts(of) }

@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// gateway is a node with a group of two quotas and a concurrency limit. Its wall clock advances by one second for every 2,000 calls.
+// gateway is a node with a group of two quotas and a concurrency limit. Its wall clock advances by
+// one second for every 2,000 calls.
 type gateway struct {
 	*node
 	t         testing.TB
@@ -118,7 +119,8 @@ func (g *gateway) finish(calls int, keyed bool) int {
 	return heap / held
 }
 
-// BenchmarkFinishedCalls runs until the records of all calls from the first seven minutes have been replaced by newer ones.
+// BenchmarkFinishedCalls runs until the records of all calls from the first seven minutes have been
+// replaced by newer ones.
 func BenchmarkFinishedCalls(b *testing.B) {
 	for _, keyed := range []bool{false, true} {
 		b.Run(fmt.Sprint("keyed=", keyed), func(b *testing.B) {

@@ -17,21 +17,24 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The reservation of a group consists of parts: one record for each limit that counts an amount or limits concurrency. The ID of a part is derived
-// from the client's ID and the limit's name, so any node can settle all parts, even if it has not received them. A limit that counts requests has
+// The reservation of a group consists of parts: one record for each limit that counts an amount or
+// limits concurrency. The ID of a part is derived from the client's ID and the limit's name, so any
+// node can settle all parts, even if it has not received them. A limit that counts requests has
 // nothing to settle: its tokens stay taken. For example:
 //
 //	client    7Arh…NAv.chat
 //	tokens    that ID with its first 12 bytes xored with the hash of "tokens", and a new checksum
 //	gpu       the same with "gpu"
 
-// hasPart reports whether a limit gets a part in a reservation, which is settled later. group is "" if the limit is reserved on its own.
+// hasPart reports whether a limit gets a part in a reservation, which is settled later. group is ""
+// if the limit is reserved on its own.
 func hasPart(group string, l *limiter.Limit) bool { return group == "" || l.Amount != "" || l.InFlight }
 
 // family identifies the parts of one reservation. It is the client's ID without the checksum.
 type family [20]byte
 
-// partID returns the ID of a limit's part, given the client's ID. Without a group, the two are the same.
+// partID returns the ID of a limit's part, given the client's ID. Without a group, the two are the
+// same.
 func (r *Reservations) partID(base reservations.ID, group, limit string) reservations.ID {
 	if group == "" {
 		return base
@@ -41,7 +44,8 @@ func (r *Reservations) partID(base reservations.ID, group, limit string) reserva
 	return id
 }
 
-// xorLimit turns a client's ID into the ID of a limit's part, and back. It does not update the checksum.
+// xorLimit turns a client's ID into the ID of a limit's part, and back. It does not update the
+// checksum.
 func xorLimit(id reservations.ID, limit string) reservations.ID {
 	slot := &masks[xxhash.Sum64String(limit)%uint64(len(masks))]
 	m := slot.Load()
@@ -62,7 +66,8 @@ type mask struct {
 	hash  hash
 }
 
-// link adds a record to its family, the records of the same reservation, once the record's limit is known. Caller holds mu.
+// link adds a record to its family, the records of the same reservation, once the record's limit is
+// known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
 	rec.linked, rec.linkedAt = true, r.local()
 	rec.limit = r.Takes.Find(rec.Limit)
@@ -74,8 +79,8 @@ func (r *Reservations) link(rec *reservation, now int64) {
 	}
 }
 
-// inFamilies reports whether a record is in the index Reservations.families. A record that this node has made without a group is the only member of
-// its family, and needs no index entry.
+// inFamilies reports whether a record is in the index Reservations.families. A record that this
+// node has made without a group is the only member of its family, and needs no index entry.
 func (rec *reservation) inFamilies() bool { return rec.linked && rec.family != family(rec.ID[:]) }
 
 // unlink undoes link. Caller holds mu.
@@ -99,8 +104,8 @@ func (r *Reservations) unlink(rec *reservation) {
 	}
 }
 
-// ReserveTogether takes an estimate from each limit of a group, or from a single limit if group is "". It takes from all limits or from none, and
-// stores each limit's decision in asks.
+// ReserveTogether takes an estimate from each limit of a group, or from a single limit if group is
+// "". It takes from all limits or from none, and stores each limit's decision in asks.
 func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	for i := range asks {
 		asks[i].Screen() //nolint:staticcheck // Go callers pass only bucket keys, which is all that the deprecated Screen needs
@@ -108,7 +113,8 @@ func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl tim
 	return r.reserveForProgram(group, asks, ttl)
 }
 
-// reserveForProgram calls ReserveScreened, and logs any denials. It is for the Go API, which bypasses the decision service and its denial log.
+// reserveForProgram calls ReserveScreened, and logs any denials. It is for the Go API, which
+// bypasses the decision service and its denial log.
 func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl time.Duration) (Reserved, error) {
 	out, err := r.ReserveScreened(group, asks, ttl)
 	if err == nil {
@@ -125,13 +131,15 @@ func CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// ReserveScreened is like ReserveTogether for asks that the caller has already checked for blocks, exemptions and excessive costs, as for
-// limiter.Limiter.Draw. An estimate of 0 requires at least one token in the bucket, but takes none.
+// ReserveScreened is like ReserveTogether for asks that the caller has already checked for blocks,
+// exemptions and excessive costs, as for limiter.Limiter.Draw. An estimate of 0 requires at least
+// one token in the bucket, but takes none.
 func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	if err := CheckTTL(ttl); err != nil {
 		return out, err
 	}
-	// An unlimited customer cannot be denied. Try the leader, and fall back to this node if there is none.
+	// An unlimited customer cannot be denied. Try the leader, and fall back to this node if there
+	// is none.
 	if !limiter.NeedsCoordinator(asks) && hasStrict(asks) {
 		op := &limiter.Operation{Kind: limiter.OpReserve, Group: group, TTL: ttl, Asks: slices.Clone(asks)}
 		if limiter.Forward(r.Takes, op) {
@@ -150,7 +158,8 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	return Reserved{ID: op.ID, Expires: op.Expires}, nil
 }
 
-// ReserveHere is like ReserveScreened, but never forwards to the leader. If the cluster has strict limits, it also returns the IDs of the parts.
+// ReserveHere is like ReserveScreened, but never forwards to the leader. If the cluster has strict
+// limits, it also returns the IDs of the parts.
 func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, parts []Part, err error) {
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
@@ -171,7 +180,8 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	return out, parts, err
 }
 
-// reserveAs takes the estimates, and creates the records of a reservation with the ID base. If it is denied, out.ID is empty. Caller holds mu.
+// reserveAs takes the estimates, and creates the records of a reservation with the ID base. If it
+// is denied, out.ID is empty. Caller holds mu.
 func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limiter.Ask) (out Reserved, parts []Part, err error) {
 	now, _ := base.Made()
 	if err := r.committed().hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
@@ -222,8 +232,9 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	return out, parts, nil
 }
 
-// partKey returns the key of an ask's part. A limit in shadow mode that was skipped because the request lacks its key also gets a part, with the key
-// api.NoValue. Otherwise other nodes would wait for that part to arrive.
+// partKey returns the key of an ask's part. A limit in shadow mode that was skipped because the
+// request lacks its key also gets a part, with the key api.NoValue. Otherwise other nodes would
+// wait for that part to arrive.
 func partKey(a *limiter.Ask) string {
 	if a.Exempt && a.Key == "" {
 		return api.NoValue
@@ -231,7 +242,8 @@ func partKey(a *limiter.Ask) string {
 	return strings.Clone(a.Key)
 }
 
-// isSkipped reports whether a part belongs to a limit that was skipped: see partKey. Such a part holds no tokens, and no slot of a concurrency limit.
+// isSkipped reports whether a part belongs to a limit that was skipped: see partKey. Such a part
+// holds no tokens, and no slot of a concurrency limit.
 func (r *Reservations) isSkipped(rec *reservation) bool {
 	if !rec.Apart || rec.Key != api.NoValue {
 		return false
@@ -240,7 +252,8 @@ func (r *Reservations) isSkipped(rec *reservation) bool {
 	return l != nil && l.Shadow
 }
 
-// isApart reports whether an allowed ask has taken nothing that can be refunded. See crdt.Estimate.Apart.
+// isApart reports whether an allowed ask has taken nothing that can be refunded. See
+// crdt.Estimate.Apart.
 func (r *Reservations) isApart(a *limiter.Ask) bool {
 	if a.Limit.InFlight || a.Backup || a.Exempt {
 		return true
@@ -252,12 +265,14 @@ func (r *Reservations) isApart(a *limiter.Ask) bool {
 	return a.Untaken && !charged
 }
 
-// isDenied reports whether an ask was denied before the take, by a block or an excessive cost. Such an ask needs no memory, so it gets its denial
-// even if the table is full. An error would look like an outage to the caller.
+// isDenied reports whether an ask was denied before the take, by a block or an excessive cost. Such
+// an ask needs no memory, so it gets its denial even if the table is full. An error would look like
+// an outage to the caller.
 func isDenied(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow }
 
-// hasRoom returns an error if the table, or the key of one of the asks, has reached its maximum number of reservations. The keys of limits in shadow
-// mode are not checked if the request also has an enforced limit.
+// hasRoom returns an error if the table, or the key of one of the asks, has reached its maximum
+// number of reservations. The keys of limits in shadow mode are not checked if the request also has
+// an enforced limit.
 func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 	if r.size()+len(asks) > most.all {
 		r.counts.full.Add(1)
@@ -291,8 +306,8 @@ func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Es
 	}
 }
 
-// open notes in a new record how many tokens its bucket has been charged. It queues the record to be gossiped, stored, and checked for a pending
-// charge or refund.
+// open notes in a new record how many tokens its bucket has been charged. It queues the record to
+// be gossiped, stored, and checked for a pending charge or refund.
 func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
 	isNew := len(rec.Account()) == 0
 	isApplied := !rec.Apart && rec.Apply(r.Writer, tokens)

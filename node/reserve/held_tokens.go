@@ -14,8 +14,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// shares tracks, for each limit and key, the unfinished reservations and the tokens that the open ones hold. Every denied take reads it, so it has a
-// lock of its own.
+// shares tracks, for each limit and key, the unfinished reservations and the tokens that the open
+// ones hold. Every denied take reads it, so it has a lock of its own.
 type shares struct {
 	mu sync.RWMutex // acquired after any other lock, and held only briefly
 	of map[string]*limitShares
@@ -37,7 +37,8 @@ func (l *limitShares) find(key string) *keyShare {
 	return l.keys[key]
 }
 
-// add counts a key's hold, whose tokens are negative if it ends, in the limit's total and in the overflow bucket that has paid it, if any.
+// add counts a key's hold, whose tokens are negative if it ends, in the limit's total and in the
+// overflow bucket that has paid it, if any.
 func (l *limitShares) add(key string, h hold) {
 	l.tokens += h.tokens
 	if !h.overflow || h.tokens == 0 {
@@ -81,8 +82,8 @@ type keyShare struct {
 // spareShares is a pool of empty keyShares. Most keys need one only for the duration of a call.
 var spareShares = sync.Pool{New: func() any { return new(keyShare) }}
 
-// hold is the sum of the tokens of a key's open reservations that have the same deadline, creation time and source. The fields until (the deadline)
-// and made (the creation time) are in Unix seconds.
+// hold is the sum of the tokens of a key's open reservations that have the same deadline, creation
+// time and source. The fields until (the deadline) and made (the creation time) are in Unix seconds.
 type hold struct {
 	until, made, tokens int64
 	source
@@ -100,7 +101,8 @@ func (h hold) compare(o hold) int {
 	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), cmp.Compare(h.takenAt, o.takenAt), cmp.Compare(h.counter, o.counter), apart)
 }
 
-// add adds h.tokens, which may be negative, to the matching hold. It creates or removes the hold as needed.
+// add adds h.tokens, which may be negative, to the matching hold. It creates or removes the hold as
+// needed.
 func (k *keyShare) add(h hold) {
 	if len(k.open) == 0 {
 		k.open = append(k.open, h)
@@ -117,8 +119,8 @@ func (k *keyShare) add(h hold) {
 	}
 }
 
-// made returns when a reservation was made, in Unix seconds. The IDs of the first release do not contain that time, so for those it returns
-// math.MaxInt64, which makes them count as just made.
+// made returns when a reservation was made, in Unix seconds. The IDs of the first release do not
+// contain that time, so for those it returns math.MaxInt64, which makes them count as just made.
 func (rec *reservation) made() int64 {
 	if at, known := rec.ID.Made(); known {
 		return at
@@ -126,8 +128,8 @@ func (rec *reservation) made() int64 {
 	return math.MaxInt64
 }
 
-// count adds a reservation to the keyShare of its key, unless it is counted there already, and records whether it is open. Its estimate must be
-// known.
+// count adds a reservation to the keyShare of its key, unless it is counted there already, and
+// records whether it is open. Its estimate must be known.
 func (s *shares) count(rec *reservation, open bool) {
 	if rec.share != nil && (rec.open.tokens > 0) == open {
 		return
@@ -151,7 +153,8 @@ func (s *shares) count(rec *reservation, open bool) {
 	s.hold(rec, open)
 }
 
-// hold adds a reservation's tokens to its keyShare when it opens, and removes them when it is no longer open. Caller holds s.mu.
+// hold adds a reservation's tokens to its keyShare when it opens, and removes them when it is no
+// longer open. Caller holds s.mu.
 func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
@@ -171,7 +174,8 @@ func (s *shares) hold(rec *reservation, open bool) {
 	}
 }
 
-// forget removes a reservation from the keyShare of its key, if it is counted there. Caller holds Reservations.mu.
+// forget removes a reservation from the keyShare of its key, if it is counted there. Caller holds
+// Reservations.mu.
 func (s *shares) forget(rec *reservation) {
 	if rec.share == nil {
 		return
@@ -224,8 +228,9 @@ func (s *shares) largest() (held int) {
 	return held
 }
 
-// Reserved returns the tokens that open reservations hold in a key's bucket, or the number of running calls for a concurrency limit. It leaves out
-// estimates from a window that has ended, those that a reset has removed, and those in a bucket that is out of use since a config edit.
+// Reserved returns the tokens that open reservations hold in a key's bucket, or the number of
+// running calls for a concurrency limit. It leaves out estimates from a window that has ended,
+// those that a reset has removed, and those in a bucket that is out of use since a config edit.
 func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	r.walkOpen(l, key, func(h hold) bool {
 		tokens += h.tokens
@@ -234,7 +239,8 @@ func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	return tokens
 }
 
-// OfLimit returns the tokens that open reservations hold over all keys of a limit, or the number of running calls for a concurrency limit.
+// OfLimit returns the tokens that open reservations hold over all keys of a limit, or the number of
+// running calls for a concurrency limit.
 func (r *Reservations) OfLimit(limit string) int64 {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
@@ -244,8 +250,8 @@ func (r *Reservations) OfLimit(limit string) int64 {
 	return 0
 }
 
-// EachRunning calls visit for each key whose open reservations hold something outside its bucket, with that amount. For a concurrency limit, the
-// amount is the number of running calls.
+// EachRunning calls visit for each key whose open reservations hold something outside its bucket,
+// with that amount. For a concurrency limit, the amount is the number of running calls.
 func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
 	r.EachRunningKey(func(limit, _ string, calls int64) { visit(limit, calls) })
 }
@@ -269,8 +275,9 @@ func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)
 	}
 }
 
-// FreedBy returns the time by which expiring reservations will have refunded at least the given number of tokens to a key's bucket, if none of them
-// is settled. ok is false if they hold fewer tokens.
+// FreedBy returns the time by which expiring reservations will have refunded at least the given
+// number of tokens to a key's bucket, if none of them is settled. ok is false if they hold fewer
+// tokens.
 func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at time.Time, ok bool) {
 	if r.held.Load()+r.committed().held.Load() == 0 { // the usual case for a denied take
 		return at, false
@@ -286,8 +293,8 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 	return at, ok
 }
 
-// walkOpen calls visit for each hold (open reservations with the same deadline) that counts in a key's current bucket, in the order of their
-// deadlines, until visit returns false.
+// walkOpen calls visit for each hold (open reservations with the same deadline) that counts in a
+// key's current bucket, in the order of their deadlines, until visit returns false.
 func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold) (more bool)) {
 	if r.shares.held(l.Name, key) == 0 && (r.draft == nil || r.draft.base.shares.held(l.Name, key) == 0) {
 		return
@@ -314,8 +321,9 @@ func (r *Reservations) isHeld(in *scope, h *hold) bool {
 	case h.apart != in.limit.InFlight:
 		return false
 	case h.apart:
-		// An edit also sets aside holds that are not in the bucket, such as concurrency slots. Their takenAt is rounded down to the second,
-		// so one is certainly older than the edit only if takenAt plus 1000 ms is.
+		// An edit also sets aside holds that are not in the bucket, such as concurrency slots.
+		// Their takenAt is rounded down to the second, so one is certainly older than the edit only
+		// if takenAt plus 1000 ms is.
 		return h.takenAt > r.editedAt()-1000 || !r.wasEditedSince(in.limit, h.takenAt+1000)
 	}
 	return in.Locate(r.withHistory(in.limit, h.made, h.source)) == estimate.Current

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// The missing tokens are available as soon as enough estimates have expired, without waiting for the last one.
+// The missing tokens are available as soon as enough estimates have expired, without waiting for
+// the last one.
 func TestEstimatesComeBackOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
@@ -37,7 +38,8 @@ func TestEstimatesComeBackOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// An estimate that the overflow bucket has served does not count as reserved in the key's own bucket, which will not get it back.
+// An estimate that the overflow bucket has served does not count as reserved in the key's own
+// bucket, which will not get it back.
 func TestWhatAnotherBucketServedIsNotReserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
@@ -51,8 +53,9 @@ func TestWhatAnotherBucketServedIsNotReserved(t *testing.T) {
 	})
 }
 
-// A stored reservation with a raw API key is settled in the bucket that the key maps to now. The first release stored raw keys even without a config
-// edit, so the keys of its reservations are hashed when they are merged.
+// A stored reservation with a raw API key is settled in the bucket that the key maps to now. The
+// first release stored raw keys even without a config edit, so the keys of its reservations are
+// hashed when they are merged.
 func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older, n := reserver(t), reserver(t)

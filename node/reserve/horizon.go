@@ -11,25 +11,30 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
-// A record is normally forgotten when its retention period ends by the wall clock. For strict limits, the horizon is used instead of the wall clock.
-// The horizon is a time that the leader advances through the Raft log, and that stands still during an outage, so the records survive the outage. A
-// record whose retention ends after the horizon is applied to its bucket, unless the leader knows that this has been done. One whose retention ends
-// before the horizon is dropped on arrival.
+// A record is normally forgotten when its retention period ends by the wall clock. For strict
+// limits, the horizon is used instead of the wall clock. The horizon is a time that the leader
+// advances through the Raft log, and that stands still during an outage, so the records survive the
+// outage. A record whose retention ends after the horizon is applied to its bucket, unless the
+// leader knows that this has been done. One whose retention ends before the horizon is dropped on
+// arrival.
 //
 // A record is overdue if its retention has ended by the wall clock, and only the horizon keeps it.
 
 const (
-	// maxGrace is the longest time, in seconds, for which the horizon stands still after an outage, so that gossip and callers can catch up.
+	// maxGrace is the longest time, in seconds, for which the horizon stands still after an outage,
+	// so that gossip and callers can catch up.
 	maxGrace = 60
-	// lateRetention is how much longer it stands still, in seconds, if a voter starts with an overdue record that has yet to be applied. A snapshot
-	// can save that record before the leader applies it, and a restore trusts such a copy for this long: see storedRecords.isObsolete.
+	// lateRetention is how much longer it stands still, in seconds, if a voter starts with an
+	// overdue record that has yet to be applied. A snapshot can save that record before the leader
+	// applies it, and a restore trusts such a copy for this long: see storedRecords.isObsolete.
 	lateRetention = int64(reservations.Kept / time.Second)
-	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable member, which may hold usage that the leader has yet
-	// to charge.
+	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable
+	// member, which may hold usage that the leader has yet to charge.
 	maxAbsence = 24 * 60 * 60
 )
 
-// horizon is this node's view of the horizon. Its times are Unix seconds. grace, retention and overdue are guarded by Reservations.mu.
+// horizon is this node's view of the horizon. Its times are Unix seconds. grace, retention and
+// overdue are guarded by Reservations.mu.
 type horizon struct {
 	at        atomic.Int64 // the current horizon; 0 if this node has started without data
 	next      atomic.Int64 // the horizon that this node would propose as the leader
@@ -43,8 +48,8 @@ type horizon struct {
 // Horizon returns the time before which this node may have forgotten records of strict limits.
 func (s Strict) Horizon() int64 { return s.R.horizon.at.Load() }
 
-// RaiseHorizon advances the horizon to a time in Unix seconds, unless it is later already. The time comes from this node's last run, from the log, or
-// from a peer whose state this node has copied.
+// RaiseHorizon advances the horizon to a time in Unix seconds, unless it is later already. The time
+// comes from this node's last run, from the log, or from a peer whose state this node has copied.
 func (s Strict) RaiseHorizon(to int64) {
 	if to <= s.Horizon() {
 		return
@@ -84,7 +89,8 @@ func (r *Reservations) raiseHorizon(to int64) {
 	}
 }
 
-// followClock updates the next horizon, at most once a second. A pause of this process counts as an outage.
+// followClock updates the next horizon, at most once a second. A pause of this process counts as an
+// outage.
 func (r *Reservations) followClock(now int64) {
 	h := &r.horizon
 	before := h.checked.Swap(now)
@@ -119,25 +125,27 @@ func (r *Reservations) followClock(now int64) {
 	}
 }
 
-// isNonVoter reports whether this node never votes. Such a node does not get the leader's horizon, and shows usage that the leader has dropped until
-// its own horizon advances.
+// isNonVoter reports whether this node never votes. Such a node does not get the leader's horizon,
+// and shows usage that the leader has dropped until its own horizon advances.
 func (r *Reservations) isNonVoter() bool {
 	return slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Node == r.Node && m.NonVoter })
 }
 
-// isHalfFull reports whether reservations or idempotency keys use half of their memory budget. For idempotency keys, it compares with what callers
-// without an API token may fill, which is itself half of the budget. Caller holds mu.
+// isHalfFull reports whether reservations or idempotency keys use half of their memory budget. For
+// idempotency keys, it compares with what callers without an API token may fill, which is itself
+// half of the budget. Caller holds mu.
 func (r *Reservations) isHalfFull() bool {
 	return r.size() > r.bounds.all/2 || r.requests(keysBudget) > r.bounds.keys/4
 }
 
-// endsByHorizon reports whether a record may belong to a strict limit. Such a record is forgotten by the horizon, a clock that stands still during an
-// outage, and not by the wall clock.
+// endsByHorizon reports whether a record may belong to a strict limit. Such a record is forgotten
+// by the horizon, a clock that stands still during an outage, and not by the wall clock.
 func (r *Reservations) endsByHorizon(rec *reservations.Reservation) bool {
 	return r.Takes.HasStrict() && (!rec.Known() || r.leadsToStrict(rec.Limit))
 }
 
-// keepsOverdue reports whether a reservation can still be settled after its retention has ended, because the horizon has kept it. Caller holds mu.
+// keepsOverdue reports whether a reservation can still be settled after its retention has ended,
+// because the horizon has kept it. Caller holds mu.
 func (r *Reservations) keepsOverdue(id reservations.ID) bool {
 	rec := r.partsOf(family(id[:]))
 	if rec == nil {
@@ -146,8 +154,9 @@ func (r *Reservations) keepsOverdue(id reservations.ID) bool {
 	return rec != nil && r.endsByHorizon(&rec.Reservation) && !id.Absent(r.committed().horizon.at.Load())
 }
 
-// expire forgets a record whose retention has ended, unless the horizon keeps it. Once the table is half full, a record that cannot affect a strict
-// limit is forgotten anyway, so that an outage of the log does not fill the table. Caller holds mu.
+// expire forgets a record whose retention has ended, unless the horizon keeps it. Once the table is
+// half full, a record that cannot affect a strict limit is forgotten anyway, so that an outage of
+// the log does not fill the table. Caller holds mu.
 func (r *Reservations) expire(rec *reservation, at uint32) {
 	isKept := r.endsByHorizon(&rec.Reservation) && rec.KeptUntil() >= r.horizon.at.Load()
 	if !isKept || !r.mayBeStrict(rec) && r.isHalfFull() {
@@ -166,7 +175,8 @@ func (r *Reservations) listOverdue(at uint32) {
 	r.horizon.isDue.Store(true)
 }
 
-// reportUnpaid counts and logs a record that is being forgotten, if it has usage that the leader has never charged.
+// reportUnpaid counts and logs a record that is being forgotten, if it has usage that the leader
+// has never charged.
 func (r *Reservations) reportUnpaid(rec *reservation) {
 	used, _ := rec.Used()
 	if used <= 0 || !rec.Known() || rec.isFinal() || !r.endsByHorizon(&rec.Reservation) {

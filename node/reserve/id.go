@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// generators is a pool of random number generators. They are cryptographically strong, and several times faster than a system call for each ID.
+// generators is a pool of random number generators. They are cryptographically strong, and several
+// times faster than a system call for each ID.
 var generators = sync.Pool{New: func() any {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails
@@ -34,9 +35,11 @@ func (r *Reservations) newID(now, deadline int64) reservations.ID {
 	return id
 }
 
-// checkID writes the checksum into id, and reports whether id already had it. The checksum distinguishes a mistyped ID, or one from another cluster,
-// from that of a reservation that has not arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also covers the
-// group's name. Some IDs replace half of the checksum with a hash of the limit's name: see id_tag.go.
+// checkID writes the checksum into id, and reports whether id already had it. The checksum
+// distinguishes a mistyped ID, or one from another cluster, from that of a reservation that has not
+// arrived yet. It is not a secret. In the ID that a client gets for a group, the checksum also
+// covers the group's name. Some IDs replace half of the checksum with a hash of the limit's name:
+// see id_tag.go.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	var room [128]byte
 	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))
@@ -63,7 +66,8 @@ func decodeID(text string) (id reservations.ID, ok bool) {
 	return reservations.ID(b), true
 }
 
-// clientID returns the text that a client gets for a reservation: ID for a single limit, and ID.GROUP for a group.
+// clientID returns the text that a client gets for a reservation: ID for a single limit, and
+// ID.GROUP for a group.
 func (r *Reservations) clientID(id reservations.ID, group string) string {
 	if group == "" {
 		return idText(id)
@@ -72,14 +76,15 @@ func (r *Reservations) clientID(id reservations.ID, group string) string {
 	return idText(id) + "." + group
 }
 
-// checkedID caches the last valid ID that parseID has read, because an HTTP request parses its ID twice.
+// checkedID caches the last valid ID that parseID has read, because an HTTP request parses its ID
+// twice.
 type checkedID struct {
 	text []byte
 	id   reservations.ID
 }
 
-// parseID parses the result of clientID. It returns an error if the ID is malformed, is not from this cluster, or is too old to be settled. Caller
-// holds mu.
+// parseID parses the result of clientID. It returns an error if the ID is malformed, is not from
+// this cluster, or is too old to be settled. Caller holds mu.
 func (r *Reservations) parseID(client string, now int64) (id reservations.ID, err error) {
 	c := &r.checked
 	if client != "" && client == string(c.text) && !early(&c.id, now) && !c.id.Absent(now) {
@@ -107,7 +112,8 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	return id, nil
 }
 
-// isIssued reports whether an ID is from this cluster, or from one whose backup it has restored. Caller holds mu.
+// isIssued reports whether an ID is from this cluster, or from one whose backup it has restored.
+// Caller holds mu.
 func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	if r.checkID(new(id), group) {
 		return true
@@ -115,7 +121,8 @@ func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	if _, isTagged := r.tagIn(id); isTagged && group == "" {
 		return true
 	}
-	// A restored reservation has the checksum of another cluster, so only its records show that it is valid.
+	// A restored reservation has the checksum of another cluster, so only its records show that it
+	// is valid.
 	if group == "" {
 		return r.placeOf(id) != 0 && r.peek(id).Request == reservations.Reserve
 	}
@@ -127,8 +134,9 @@ func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	return false
 }
 
-// running returns the open reservation with an ID, or nil. It is a shortcut that checks only the first record in r.byHash with the ID's prefix.
-// Finding the record proves that the ID is valid, which saves computing the checksum. Caller holds mu.
+// running returns the open reservation with an ID, or nil. It is a shortcut that checks only the
+// first record in r.byHash with the ID's prefix. Finding the record proves that the ID is valid,
+// which saves computing the checksum. Caller holds mu.
 func (r *Reservations) running(id reservations.ID) *reservation {
 	rec := r.byHash[prefixOf(&id)]
 	if rec == nil || rec.ID != id || rec.state != reservationOpen {
@@ -140,7 +148,8 @@ func (r *Reservations) running(id reservations.ID) *reservation {
 	return rec
 }
 
-// early reports whether an ID's deadline is further in the future than MaxTTL and clock skew can explain. Its record would be kept too long.
+// early reports whether an ID's deadline is further in the future than MaxTTL and clock skew can
+// explain. Its record would be kept too long.
 func early(id *reservations.ID, now int64) bool {
 	return id.Deadline() > now+int64((MaxTTL+reservations.Kept)/time.Second)
 }

@@ -13,16 +13,18 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A node that has no record of a reservation must still know whether its settlement has to wait for the leader of strict limits. It finds the limits
-// from the client's ID, and looks them up in its own config, so the answer follows edits. A group's ID has the group's name. The ID of a single
+// A node that has no record of a reservation must still know whether its settlement has to wait for
+// the leader of strict limits. It finds the limits from the client's ID, and looks them up in its
+// own config, so the answer follows edits. A group's ID has the group's name. The ID of a single
 // ordinary limit has a tag, which is a hash of the limit's name, in place of half of its checksum:
 //
 //	┌─────────────────────┬──────────────────────────────────┬───────┐
 //	│ random and times 20 │ checksum 2, which covers the tag │ tag 2 │
 //	└─────────────────────┴──────────────────────────────────┴───────┘
 //
-// The tag is not in the random part of the ID, because nodes of all releases must derive the same random part to recognize the attempts of one
-// request or renewal. An ID without a tag may belong to any limit.
+// The tag is not in the random part of the ID, because nodes of all releases must derive the same
+// random part to recognize the attempts of one request or renewal. An ID without a tag may belong
+// to any limit.
 
 type limitTag [2]byte
 
@@ -44,8 +46,9 @@ func (r *Reservations) tagIn(id reservations.ID) (tag limitTag, ok bool) {
 	return tag, id == r.withTag(id, tag)
 }
 
-// tagIfOrdinary adds a tag, the hash of the limit's name, to a new ID if the cluster has strict limits but this reservation involves none. A node
-// without the record can then settle the reservation without waiting for the leader.
+// tagIfOrdinary adds a tag, the hash of the limit's name, to a new ID if the cluster has strict
+// limits but this reservation involves none. A node without the record can then settle the
+// reservation without waiting for the leader.
 func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) reservations.ID {
 	if group != "" || !r.Takes.HasStrict() || r.leadsToStrict(limit) {
 		return id
@@ -57,7 +60,8 @@ func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) re
 	return r.withTag(id, tagOf(limit))
 }
 
-// namesOrdinaryLimits reports whether a client's ID shows that no part of its reservation can affect a strict limit. Caller holds mu.
+// namesOrdinaryLimits reports whether a client's ID shows that no part of its reservation can
+// affect a strict limit. Caller holds mu.
 func (r *Reservations) namesOrdinaryLimits(client string) bool {
 	text, group, _ := strings.Cut(client, ".")
 	id, _ := decodeID(text)
@@ -70,13 +74,15 @@ func (r *Reservations) namesOrdinaryLimits(client string) bool {
 	isOrdinaryIn := func(set *limit.InForce) bool {
 		return !anyLeadsToStrict(set, set.Named(group), func(l *limiter.Limit) bool { return hasPart(group, l) })
 	}
-	// A reservation from before the last config edit has parts for the limits that its group had then. Those must be ordinary too.
+	// A reservation from before the last config edit has parts for the limits that its group had
+	// then. Those must be ordinary too.
 	made, known := id.Made()
 	mayPrecedeEdit := r.limitsBefore != nil && (!known || made <= r.limitsChanged)
 	return isOrdinaryIn(set) && (!mayPrecedeEdit || isOrdinaryIn(r.limitsBefore))
 }
 
-// anyLeadsToStrict reports whether one of the selected limits is strict, or has a strict quota in its spending chain.
+// anyLeadsToStrict reports whether one of the selected limits is strict, or has a strict quota in
+// its spending chain.
 func anyLeadsToStrict(set *limit.InForce, limits []*limiter.Limit, selected func(*limiter.Limit) bool) bool {
 	return slices.ContainsFunc(limits, func(first *limiter.Limit) bool {
 		return selected(first) && slices.ContainsFunc(set.AppendChain(nil, first), func(l *limiter.Limit) bool { return l.Strict })

@@ -13,9 +13,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A request with an idempotency key leaves a record for each of its limits. A retry that finds these records repeats the first response. A retry that
-// does not, such as one on another node, is executed as another attempt. When a node has both attempts, it marks the earlier one as void, and the
-// node that is responsible for that attempt undoes it. For reservations, see duplicates.go.
+// A request with an idempotency key leaves a record for each of its limits. A retry that finds
+// these records repeats the first response. A retry that does not, such as one on another node, is
+// executed as another attempt. When a node has both attempts, it marks the earlier one as void, and
+// the node that is responsible for that attempt undoes it. For reservations, see duplicates.go.
 
 // Keyed carries out requests with an idempotency key. It is for use within this module.
 type Keyed struct{ R *Reservations }
@@ -44,11 +45,13 @@ func resetsQuota(op *limiter.Operation) bool {
 	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return requestOf(op.Kind, a.Limit) == reservations.QuotaReset })
 }
 
-// Accepts reports whether an operation's idempotency key can be honored. Takes without an API token may fill only half of the budget for keys.
+// Accepts reports whether an operation's idempotency key can be honored. Takes without an API token
+// may fill only half of the budget for keys.
 //
-// If the key cannot be honored, Accepts normally returns false and no error, and the caller executes the operation without the key. It returns an
-// error for a refund, which without its key could give back tokens that were never taken, and for the reset of a quota, whose cleared amount could
-// not be reported.
+// If the key cannot be honored, Accepts normally returns false and no error, and the caller
+// executes the operation without the key. It returns an error for a refund, which without its key
+// could give back tokens that were never taken, and for the reset of a quota, whose cleared amount
+// could not be reported.
 func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	r := k.R
 	upgraded := r.isUpgraded()
@@ -95,8 +98,9 @@ func (r *Reservations) knows(op *limiter.Operation) bool {
 	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return r.recordOf(op, &a) != nil })
 }
 
-// Do executes an operation, on the leader if a limit is strict, and stores the result in op. If there is no leader, usage that cannot be denied is
-// recorded on this node as unpaid: see strict_deferred_charge.go.
+// Do executes an operation, on the leader if a limit is strict, and stores the result in op. If
+// there is no leader, usage that cannot be denied is recorded on this node as unpaid: see
+// strict_deferred_charge.go.
 func (k Keyed) Do(op *limiter.Operation) error {
 	r := k.R
 	asks := op.Asks
@@ -111,8 +115,9 @@ func (k Keyed) Do(op *limiter.Operation) error {
 		return errKeyUndecided
 	}
 	op.Asks = asks
-	// A charge of a strict limit gets here only if the leader has not decided it. Setting ReachesStrict makes DoHere leave the buckets alone, and
-	// record the charge for the leader to apply later.
+	// A charge of a strict limit gets here only if the leader has not decided it. Setting
+	// ReachesStrict makes DoHere leave the buckets alone, and record the charge for the leader to
+	// apply later.
 	for i := range asks {
 		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge && r.leadsToStrict(asks[i].Limit.Name)
 	}
@@ -120,8 +125,9 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
 		return k.Do(op)
 	}
-	// Write the records to disk, for two reasons. Usage that the leader has yet to charge may exist on no other node. And a caller does not repeat a
-	// quota reset that has succeeded, so losing one in a crash would cost the customer an allowance that was paid for.
+	// Write the records to disk, for two reasons. Usage that the leader has yet to charge may exist
+	// on no other node. And a caller does not repeat a quota reset that has succeeded, so losing
+	// one in a crash would cost the customer an allowance that was paid for.
 	if err == nil && (isStrict || resetsQuota(op)) && r.Journal != nil {
 		r.Journal(parts)
 	}
@@ -131,7 +137,8 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	return err
 }
 
-// DoHere is like Do, but never forwards to the leader. It returns the IDs of the records that the response relies on. term is ignored.
+// DoHere is like Do, but never forwards to the leader. It returns the IDs of the records that the
+// response relies on. term is ignored.
 func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
 	r := k.R
 	now := r.Wall()
@@ -186,7 +193,8 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	return parts, err
 }
 
-// replay sets the result of a retry from the records of the earlier attempt. The balances are the current ones.
+// replay sets the result of a retry from the records of the earlier attempt. The balances are the
+// current ones.
 func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 	op.Allowed = true
 	for i := range op.Asks {
@@ -228,7 +236,8 @@ func (r *Reservations) read(a *limiter.Ask) {
 	}
 }
 
-// attempt carries out a take, a charge, a credit or a reset, and records it. A denial is not recorded. Caller holds mu.
+// attempt carries out a take, a charge, a credit or a reset, and records it. A denial is not
+// recorded. Caller holds mu.
 func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (parts []Part) {
 	now, _ := base.Made()
 	sources := make([]source, len(op.Asks))
@@ -263,8 +272,9 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 	return parts
 }
 
-// move applies a charge, a credit or a reset to the bucket of an ask. A take has already been applied. It returns the tokens that the request's
-// record has to note as paid, which are negative for a credit. For a credit or a reset, it sets a.Cost to the tokens that were given back.
+// move applies a charge, a credit or a reset to the bucket of an ask. A take has already been
+// applied. It returns the tokens that the request's record has to note as paid, which are negative
+// for a credit. For a credit or a reset, it sets a.Cost to the tokens that were given back.
 func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	whole := func(m crdt.Milli) int64 { return int64((m + crdt.Token - 1) / crdt.Token) }
 	switch rec.Request {
@@ -292,9 +302,10 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	return -a.Cost
 }
 
-// charge applies a charge, and notes in the ask which overflow buckets have paid, so that a duplicate is taken back from them. It returns the tokens
-// that can be taken back. Outside a spending chain, that is 0 if the record cannot say what an overflow bucket has paid: the bucket has no debt and may
-// have dropped a part of the cost, and older members do not understand the mark.
+// charge applies a charge, and notes in the ask which overflow buckets have paid, so that a
+// duplicate is taken back from them. It returns the tokens that can be taken back. Outside a
+// spending chain, that is 0 if the record cannot say what an overflow bucket has paid: the bucket
+// has no debt and may have dropped a part of the cost, and older members do not understand the mark.
 func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	if a.IsChain() {
 		limiter.ChargeChain(r.locked, a)
@@ -312,8 +323,9 @@ func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	return a.Cost
 }
 
-// record fills in and settles the record of an ask. The parameter moved is the number of tokens that the bucket has been charged. It then voids the
-// request's other attempts, so that they are undone.
+// record fills in and settles the record of an ask. The parameter moved is the number of tokens
+// that the bucket has been charged. It then voids the request's other attempts, so that they are
+// undone.
 func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, moved int64) {
 	isApart := moved == 0 && len(rec.Account()) == 0
 	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: isApart}
@@ -327,8 +339,8 @@ func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, mov
 	r.voidDuplicates(rec)
 }
 
-// refundKey voids all takes with an operation's idempotency key, including those that arrive later. It sets the Cost of each ask to the tokens that
-// are given back. Caller holds mu.
+// refundKey voids all takes with an operation's idempotency key, including those that arrive later.
+// It sets the Cost of each ask to the tokens that are given back. Caller holds mu.
 func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
 	op.Allowed, op.Repeat = true, limiter.Unknown
 	asks := slices.Concat(op.Asks, r.formerAsks(op))
@@ -345,7 +357,8 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			r.record(last, a, source{}, 0)
 			repeat = limiter.First
 		}
-		// The attempt that counts sorts after the other takes, so its amounts overwrite theirs in the ask.
+		// The attempt that counts sorts after the other takes, so its amounts overwrite theirs in
+		// the ask.
 		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) {
 			parts = append(parts, rec.ID)
 			if rec.Request == reservations.Take {

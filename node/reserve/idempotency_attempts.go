@@ -12,11 +12,12 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A request with an idempotency key can be executed more than once, for example on two nodes. This file finds the records of those attempts, and
-// decides which of them counts.
+// A request with an idempotency key can be executed more than once, for example on two nodes. This
+// file finds the records of those attempts, and decides which of them counts.
 
-// recordsOf returns the records of an operation's earlier attempt, and whether they cover the whole operation. If the config was edited after that
-// attempt, a limit without a record is assumed to have joined the group since, and does not count as missing. Caller holds mu.
+// recordsOf returns the records of an operation's earlier attempt, and whether they cover the whole
+// operation. If the config was edited after that attempt, a limit without a record is assumed to
+// have joined the group since, and does not count as missing. Caller holds mu.
 func (r *Reservations) recordsOf(op *limiter.Operation) (known []*reservation, complete bool) {
 	missing := false
 	for i := range op.Asks {
@@ -41,7 +42,8 @@ func (r *Reservations) recordsOf(op *limiter.Operation) (known []*reservation, c
 	})
 }
 
-// formerAsks returns the limits that have a record of an operation, but have left its group. Caller holds mu.
+// formerAsks returns the limits that have a record of an operation, but have left its group. Caller
+// holds mu.
 func (r *Reservations) formerAsks(op *limiter.Operation) (asks []limiter.Ask) {
 	if op.Group == "" || r.Wall().Sub(time.Unix(r.limitsChanged, 0)) > MaxTTL+reservations.Kept {
 		return nil
@@ -73,8 +75,9 @@ func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservat
 	return nil
 }
 
-// forBucket gives each bucket its own record ID if an operation uses several buckets of one limit, as when a request repeats the cookie that is the
-// limit's key. The first bucket keeps the operation's ID.
+// forBucket gives each bucket its own record ID if an operation uses several buckets of one limit,
+// as when a request repeats the cookie that is the limit's key. The first bucket keeps the
+// operation's ID.
 func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reservations.ID {
 	earlier := 0
 	for i := range op.Asks {
@@ -91,8 +94,9 @@ func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reserv
 	return xorLimit(id, "bucket "+strconv.Itoa(earlier)) // no limit has such a name
 }
 
-// compareAttempts orders the attempts of a request so that the one that counts is the greatest. A refund or a settled reservation wins, then an
-// attempt by the leader (see the stamp method), and then the latest attempt, because the caller has received that one's response.
+// compareAttempts orders the attempts of a request so that the one that counts is the greatest. A
+// refund or a settled reservation wins, then an attempt by the leader (see the stamp method), and
+// then the latest attempt, because the caller has received that one's response.
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
@@ -104,14 +108,16 @@ func compareAttempts(a, b *reservation) int {
 		cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-// withStamp returns id with its checksum replaced by stamp. The IDs of attempts need no checksum, because no caller sees them.
+// withStamp returns id with its checksum replaced by stamp. The IDs of attempts need no checksum,
+// because no caller sees them.
 func withStamp(id Part, stamp uint64) Part {
 	binary.BigEndian.PutUint32(id[len(family{}):], uint32(stamp))
 	return id
 }
 
-// stamp returns the rank that the ID of an attempt holds instead of a checksum. It is leaderStamp if the leader has made the attempt, the election
-// term if the leader of an older release has, math.MaxUint32 for a refund, and otherwise 0.
+// stamp returns the rank that the ID of an attempt holds instead of a checksum. It is leaderStamp
+// if the leader has made the attempt, the election term if the leader of an older release has,
+// math.MaxUint32 for a refund, and otherwise 0.
 func (rec *reservation) stamp() uint64 {
 	if rec.Request == reservations.Reserve {
 		return 0
@@ -119,15 +125,17 @@ func (rec *reservation) stamp() uint64 {
 	return uint64(binary.BigEndian.Uint32(rec.ID[len(family{}):]))
 }
 
-// isSameRequest reports whether two records are attempts of one request, rather than of a later request that has reused the idempotency key after the
-// first record expired. There is one exception. The record of a strict take can be kept past its expiry (see horizon.go), and the leader's response
-// to a refund then reports that take, so the refund has to cancel it.
+// isSameRequest reports whether two records are attempts of one request, rather than of a later
+// request that has reused the idempotency key after the first record expired. There is one
+// exception. The record of a strict take can be kept past its expiry (see horizon.go), and the
+// leader's response to a refund then reports that take, so the refund has to cancel it.
 func (r *Reservations) isSameRequest(rec, last *reservation) bool {
 	leaderRefunds := r.draft != nil && last.Request == reservations.Refund
 	return rec.made() <= last.KeptUntil() && (leaderRefunds || last.made() <= rec.KeptUntil())
 }
 
-// voidDuplicates marks all attempts of a request as void, so that they are undone, except for the one that counts. Caller holds mu.
+// voidDuplicates marks all attempts of a request as void, so that they are undone, except for the
+// one that counts. Caller holds mu.
 func (r *Reservations) voidDuplicates(of *reservation) {
 	if of.Request == reservations.Reserve || of.isLink() {
 		return

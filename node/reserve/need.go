@@ -23,7 +23,8 @@ func init() {
 	}
 }
 
-// restoreNeed estimates the heap for restoring one record, and adds the bucket of a new open one to holders.
+// restoreNeed estimates the heap for restoring one record, and adds the bucket of a new open one to
+// holders.
 func (r *Reservations) restoreNeed(in *reservations.Reservation, holders map[bucketName]bool) (need memory.Need) {
 	theirs, key := reservation{Reservation: *in}, memory.TextBytes(len(in.Key))
 	isKept := r.Wall().Unix() <= in.KeptUntil()

@@ -9,18 +9,21 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// If an overflow bucket has paid a reservation's estimate, the record keeps the customer's key, and is marked by
-// reservations.Reservation.MarkOverflow. Refunds and charges within the estimate then go to the overflow bucket, even if the key has its own bucket
-// by then. Usage above the estimate is treated like a new charge for the key.
+// If an overflow bucket has paid a reservation's estimate, the record keeps the customer's key, and
+// is marked by reservations.Reservation.MarkOverflow. Refunds and charges within the estimate then
+// go to the overflow bucket, even if the key has its own bucket by then. Usage above the estimate
+// is treated like a new charge for the key.
 
-// marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they do, an estimate from an overflow bucket is
-// recorded with Estimate.Apart, and is therefore never refunded.
+// marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they
+// do, an estimate from an overflow bucket is recorded with Estimate.Apart, and is therefore never
+// refunded.
 func (r *Reservations) marksOverflow() bool {
 	return peerapi.AllSupport(r.View().Members, peerapi.OverflowMarksSince, peerapi.AssumeOlder)
 }
 
-// noteOverflow is called after a take, or the charge of a spending chain. It leaves a.Chain.Overflow true for each quota whose record has to be marked
-// as paid by an overflow bucket. A limit without a spending chain uses the first element.
+// noteOverflow is called after a take, or the charge of a spending chain. It leaves
+// a.Chain.Overflow true for each quota whose record has to be marked as paid by an overflow bucket.
+// A limit without a spending chain uses the first element.
 func (r *Reservations) noteOverflow(a *limiter.Ask) {
 	if !a.IsChain() {
 		a.Chain.Overflow = [crdt.MaxChain]bool{a.Shared && !a.Untaken}
@@ -51,9 +54,11 @@ func (rec *reservation) bucketKey() string {
 	return rec.Key
 }
 
-// outsideOverflow returns how much of a charge or refund belongs to the key's own bucket, for a record whose estimate an overflow bucket has paid.
-// The parameter more is the change, and net is the total that the record has paid after it. Only the part above the estimate belongs to the key's
-// bucket. If several nodes have each taken the estimate, a refund first allows for all of those takes, which are in the overflow bucket too.
+// outsideOverflow returns how much of a charge or refund belongs to the key's own bucket, for a
+// record whose estimate an overflow bucket has paid. The parameter more is the change, and net is
+// the total that the record has paid after it. Only the part above the estimate belongs to the
+// key's bucket. If several nodes have each taken the estimate, a refund first allows for all of
+// those takes, which are in the overflow bucket too.
 func (rec *reservation) outsideOverflow(net, more int64) int64 {
 	held := rec.Cost
 	if more < 0 {

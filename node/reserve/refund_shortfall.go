@@ -9,11 +9,13 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A refund stops at a usage of zero, so it returns less than its take if a reset or a credit came in between. That shortfall is stored in a record
-// for each limit, so that a repeated refund reports the same amounts on any node.
+// A refund stops at a usage of zero, so it returns less than its take if a reset or a credit came
+// in between. That shortfall is stored in a record for each limit, so that a repeated refund
+// reports the same amounts on any node.
 //
-// If the bucket also holds the estimates of open reservations, they keep the usage above zero, and the refund would remove them too. In that case the
-// shortfall is charged to the bucket first. In this file, callers hold mu.
+// If the bucket also holds the estimates of open reservations, they keep the usage above zero, and
+// the refund would remove them too. In that case the shortfall is charged to the bucket first. In
+// this file, callers hold mu.
 
 func shortfallID(refund Part, limit string) Part { return xorLimit(refund, "shortfall "+limit) }
 
@@ -26,7 +28,8 @@ func paidShares(take *reservation) []reservations.Share {
 	return []reservations.Share{{Limit: take.Limit, Used: used}}
 }
 
-// recordShortfalls calls recordShortfall for each limit that has paid for a take. It is called just before a refund voids the take, which may be nil.
+// recordShortfalls calls recordShortfall for each limit that has paid for a take. It is called just
+// before a refund voids the take, which may be nil.
 func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int64) {
 	if take == nil || take.Request != reservations.Take || take.Void || take.Apart {
 		return
@@ -44,7 +47,8 @@ func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int6
 	}
 }
 
-// windowOfTake returns l or its previous window, whichever has counted a take, even if the key was reset since. Otherwise it returns nil.
+// windowOfTake returns l or its previous window, whichever has counted a take, even if the key was
+// reset since. Otherwise it returns nil.
 func (r *Reservations) windowOfTake(l *limiter.Limit, take *reservation) *limiter.Limit {
 	switch r.locateWith(l, take, neverReset) {
 	case estimate.Current:
@@ -76,7 +80,8 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	if take.inOverflow() { // an overflow bucket is never reset or credited
 		return
 	}
-	// A credit before the take counts too, because the refund of an even earlier take may then have returned this take's tokens.
+	// A credit before the take counts too, because the refund of an even earlier take may then have
+	// returned this take's tokens.
 	mayLack := max(b.EpochAt(), b.CreditedAt()) > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
 	if !b.IsQuota() || !mayLack { // without a credit or a reset, any missing usage is just not replicated yet
 		return
@@ -90,11 +95,13 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 			r.Takes.AdjustAt(l, take.Key, charged)
 		}
 	}
-	// Record even a shortfall of 0, because the new record cancels the shortfall that an earlier attempt of this refund has recorded.
+	// Record even a shortfall of 0, because the new record cancels the shortfall that an earlier
+	// attempt of this refund has recorded.
 	r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, charged)
 }
 
-// reportRefund sets the amounts of an ask to what a refund has returned of a take, and returns the records of its shortfalls.
+// reportRefund sets the amounts of an ask to what a refund has returned of a take, and returns the
+// records of its shortfalls.
 func (r *Reservations) reportRefund(a *limiter.Ask, refund Part, take *reservation) (parts []Part) {
 	returned := reservation{Reservation: reservations.Reservation{Estimate: take.Estimate}}
 	split := new(reservations.Split)

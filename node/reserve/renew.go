@@ -16,9 +16,10 @@ import (
 // MaxRenewal is the longest time that one renewal may ask for.
 const MaxRenewal = 30 * time.Minute
 
-// Renew settles a reservation with the usage so far, and reserves the rest of its estimate under a new ID, in one step. This lets a long call use a
-// short ttl: if its client dies, the reported usage stays counted, and the rest is refunded soon. A renewal is never denied for lack of tokens. A
-// retry returns the same new ID on every node that has received the first renewal.
+// Renew settles a reservation with the usage so far, and reserves the rest of its estimate under a
+// new ID, in one step. This lets a long call use a short ttl: if its client dies, the reported
+// usage stays counted, and the rest is refunded soon. A renewal is never denied for lack of tokens.
+// A retry returns the same new ID on every node that has received the first renewal.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
 	r.awaitStart()
 	var rest renewalRest
@@ -44,10 +45,13 @@ type renewalRest struct {
 	forward *limiter.Operation // if not nil, the leader has to execute the renewal, and nothing was changed here
 }
 
-// renewHere renews a reservation on this node. If the leader of strict limits has to do that instead, it only sets todo.forward.
+// renewHere renews a reservation on this node. If the leader of strict limits has to do that
+// instead, it only sets todo.forward.
 //
-// A reservation has one record (a part) for each limit, and a renewal replaces each record with a new one. The new record is created and gossiped before
-// the old one is settled. Otherwise a concurrency limit, which counts open reservations, would briefly count one too few and could admit an extra call.
+// A reservation has one record (a part) for each limit, and a renewal replaces each record with a
+// new one. The new record is created and gossiped before the old one is settled. Otherwise a
+// concurrency limit, which counts open reservations, would briefly count one too few and could
+// admit an extra call.
 func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), todo *renewalRest) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
@@ -75,7 +79,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.mayArrive(doubtful, parts[0].rec) {
 		parts = append(parts, doubtful...) // include parts that may be in transit, so that the renewal is rejected until they arrive
 	}
-	// Wall can be up to one tick behind. Truncating it instead of rounding could make the reservation expire before its ttl.
+	// Wall can be up to one tick behind. Truncating it instead of rounding could make the
+	// reservation expire before its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // renewals get extra room, so that a running call continues when new reservations are rejected
 	missing := 0
@@ -112,8 +117,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	return out, nil
 }
 
-// mayArrive reports whether the missing parts of a reservation may still arrive. here is a part that this node has. A strict part can be delayed
-// until an election has ended. Caller holds mu.
+// mayArrive reports whether the missing parts of a reservation may still arrive. here is a part
+// that this node has. A strict part can be delayed until an election has ended. Caller holds mu.
 func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	since := here.linkedAt
 	if slices.ContainsFunc(missing, func(p part) bool { return p.reservedOn != nil && p.reservedOn.Strict }) {
@@ -122,9 +127,10 @@ func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	return r.local()-since < int64(r.Quiet)
 }
 
-// renewable returns a retryable error if this node lacks a part's estimate, or if the part is settled and this node has no record of its renewal,
-// whose ID is the second parameter. In the latter case, the node cannot tell a call that has ended from one that was renewed on another node a moment
-// ago.
+// renewable returns a retryable error if this node lacks a part's estimate, or if the part is
+// settled and this node has no record of its renewal, whose ID is the second parameter. In the
+// latter case, the node cannot tell a call that has ended from one that was renewed on another node
+// a moment ago.
 func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	heard := p.rec != nil && p.rec.Known()
 	if heard {
@@ -139,8 +145,9 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 			"retry up to three times, a second apart, then make a new reservation"}
 }
 
-// renewalID returns the ID for a renewal. It is that of nextID, with the creation time moved into the current window of all quotas, because the rest
-// of the estimate is taken there and has to be settled there. A retry gets the ID of its first attempt, even if a window has ended since.
+// renewalID returns the ID for a renewal. It is that of nextID, with the creation time moved into
+// the current window of all quotas, because the rest of the estimate is taken there and has to be
+// settled there. A retry gets the ID of its first attempt, even if a window has ended since.
 func (r *Reservations) renewalID(old reservations.ID, group string, parts []part, now, ttl int64) reservations.ID {
 	if next, found := r.earlierRenewal(old, group, parts); found {
 		return next
@@ -165,8 +172,9 @@ func (r *Reservations) renewalID(old reservations.ID, group string, parts []part
 	return next
 }
 
-// nextID derives the ID of a renewal from the old ID and the ttl, in seconds. The new deadline is a whole number of ttls from the old one, and one to
-// two ttls from now, so a retry within the same interval gets the same ID. The ID keeps the creation time of the first reservation.
+// nextID derives the ID of a renewal from the old ID and the ttl, in seconds. The new deadline is a
+// whole number of ttls from the old one, and one to two ttls from now, so a retry within the same
+// interval gets the same ID. The ID keeps the creation time of the first reservation.
 func (r *Reservations) nextID(old reservations.ID, now, ttl int64) reservations.ID {
 	steps, rest := (now+ttl-old.Deadline())/ttl, (now+ttl-old.Deadline())%ttl
 	if rest > 0 {
@@ -191,7 +199,8 @@ func successor(old reservations.ID) [12]byte {
 	return [12]byte(sum[:])
 }
 
-// earlierRenewal returns the ID under which a reservation has been renewed, whatever its deadline. Caller holds mu.
+// earlierRenewal returns the ID under which a reservation has been renewed, whatever its deadline.
+// Caller holds mu.
 func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts []part) (next reservations.ID, found bool) {
 	next = reservations.NewID(successor(old), 0, 0)
 	var tries []*reservation
@@ -204,7 +213,8 @@ func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts [
 	if len(tries) == 0 {
 		return next, false
 	}
-	// Copy the checksum too, as it may include a hash of the limit's name (see id_tag.go). For a group, clientID replaces the checksum.
+	// Copy the checksum too, as it may include a hash of the limit's name (see id_tag.go). For a
+	// group, clientID replaces the checksum.
 	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:])
 	return next, true
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If a config edit has set the estimate's bucket aside
-// (keeping it only in case of a revert), the remainder stays in that bucket instead. The call then counts as it would without the renewal, and
+// A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If
+// a config edit has set the estimate's bucket aside (keeping it only in case of a revert), the
+// remainder stays in that bucket instead. The call then counts as it would without the renewal, and
 // reverting the edit restores all of its usage. In this file, callers hold mu.
 
 // remainder is one limit's share of a renewed estimate.
@@ -24,9 +25,10 @@ type remainder struct {
 	from   source       // where and when the new estimate was taken; set by chargeRemainder
 }
 
-// remainders returns what is left of each quota's share of an estimate, after the used tokens have emptied the shares in the order of the spending
-// chain. head is the record of the first quota, whose share comes first. If a bucket no longer holds its share, as after the end of a window, that
-// share is divided again like a charge, starting at its own quota.
+// remainders returns what is left of each quota's share of an estimate, after the used tokens have
+// emptied the shares in the order of the spending chain. head is the record of the first quota,
+// whose share comes first. If a bucket no longer holds its share, as after the end of a window,
+// that share is divided again like a charge, starting at its own quota.
 func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 	l := r.Takes.Find(head.Limit)
 	isChain := l != nil && l.Then != "" && !head.Apart
@@ -59,7 +61,8 @@ func (r *Reservations) remainders(head *reservation, used int64) []remainder {
 	return all
 }
 
-// shareRecord returns the record that holds a limit's share of a spending chain's estimate, or nil. head is the record of the chain's first quota.
+// shareRecord returns the record that holds a limit's share of a spending chain's estimate, or nil.
+// head is the record of the chain's first quota.
 func (r *Reservations) shareRecord(head *reservation, limit string) *reservation {
 	if limit == head.Limit {
 		return head
@@ -67,7 +70,8 @@ func (r *Reservations) shareRecord(head *reservation, limit string) *reservation
 	return r.find(linkID(head.ID, limit))
 }
 
-// fitting returns how many of the given tokens a quota of a chain can pay. The last quota of a chain, or an unlimited one, pays all of them.
+// fitting returns how many of the given tokens a quota of a chain can pay. The last quota of a
+// chain, or an unlimited one, pays all of them.
 func (r *Reservations) fitting(l *limiter.Limit, key string, tokens int64) int64 {
 	b := r.Takes.LookAt(l, key)
 	if l.Then == "" || b.Limit.Unlimited {
@@ -76,8 +80,8 @@ func (r *Reservations) fitting(l *limiter.Limit, key string, tokens int64) int64
 	return min(tokens, max(0, (b.Level+b.Limit.Withheld).Whole()))
 }
 
-// staysAside reports whether the bucket that holds an estimate is out of use because of a config edit, and is only kept for a revert. The end of a
-// window does not count. rec may be nil.
+// staysAside reports whether the bucket that holds an estimate is out of use because of a config
+// edit, and is only kept for a revert. The end of a window does not count. rec may be nil.
 func (r *Reservations) staysAside(rec *reservation) bool {
 	if rec == nil || rec.Apart {
 		return false
@@ -119,8 +123,9 @@ func (r *Reservations) reserveRemainder(p *part, id Part, now int64) {
 	}
 }
 
-// chargeRemainder charges the bucket for a new estimate, and sets its source. head is the part that is being renewed. If the charge goes to an
-// overflow bucket, which has no debt, it lowers the remainder to what fits.
+// chargeRemainder charges the bucket for a new estimate, and sets its source. head is the part that
+// is being renewed. If the charge goes to an overflow bucket, which has no debt, it lowers the
+// remainder to what fits.
 func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now int64) {
 	l := r.Takes.Find(rest.limit)
 	if rest.aside {
@@ -145,7 +150,8 @@ func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now i
 	}
 }
 
-// keepInOverflow leaves a remainder in the overflow bucket that holds the old estimate. It returns false if there is no such bucket. l may be nil.
+// keepInOverflow leaves a remainder in the overflow bucket that holds the old estimate. It returns
+// false if there is no such bucket. l may be nil.
 func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 	old := rest.old
 	if l == nil || old == nil || !old.inOverflow() {
@@ -169,7 +175,8 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 	return true
 }
 
-// isHeldWithoutDebt reports whether a ban, or a token bucket in shadow mode, holds an estimate. Both arguments may be nil.
+// isHeldWithoutDebt reports whether a ban, or a token bucket in shadow mode, holds an estimate.
+// Both arguments may be nil.
 func (r *Reservations) isHeldWithoutDebt(l *limiter.Limit, rec *reservation) bool {
 	if l == nil || rec == nil {
 		return false
@@ -178,8 +185,9 @@ func (r *Reservations) isHeldWithoutDebt(l *limiter.Limit, rec *reservation) boo
 	return hasNoDebt && r.locate(l, rec) == estimate.Current
 }
 
-// carryOver subtracts a remainder from what its old record has paid, without crediting the bucket, so that the new record can take those tokens over.
-// It returns how many tokens of the remainder the old record still held.
+// carryOver subtracts a remainder from what its old record has paid, without crediting the bucket,
+// so that the new record can take those tokens over. It returns how many tokens of the remainder
+// the old record still held.
 func (r *Reservations) carryOver(rest remainder) int64 {
 	tokens := min(rest.tokens, rest.old.Net()-rest.used)
 	if tokens <= 0 || !rest.old.Apply(r.Writer, -tokens) {

@@ -13,13 +13,14 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// errRenewalUndecided is returned if the leader has not confirmed a renewal. The client must not rely on such a renewal, because the leader may let
-// the reservation expire.
+// errRenewalUndecided is returned if the leader has not confirmed a renewal. The client must not
+// rely on such a renewal, because the leader may let the reservation expire.
 var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same amounts and ttl, and stop the work if the reservation expires first"}
 
-// renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded to the leader. The coordinator of an older release
-// cannot execute renewals, so during an upgrade this node makes the renewal itself, and then shares it. A non-voter never coordinates, and a
+// renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded to
+// the leader. The coordinator of an older release cannot execute renewals, so during an upgrade
+// this node makes the renewal itself, and then shares it. A non-voter never coordinates, and a
 // member that is still joining must not take renewals away from the leader. Caller holds mu.
 func (r *Reservations) renewsOnLeader(parts []part) bool {
 	if r.draft != nil || !r.Takes.HasStrict() {

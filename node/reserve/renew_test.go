@@ -12,8 +12,9 @@ func used(n int64) func(*limiter.Limit) (int64, error) {
 	return func(*limiter.Limit) (int64, error) { return n, nil }
 }
 
-// A renewal counts the usage so far, and keeps the rest of the estimate reserved, so the bucket pays no more than before unless the usage exceeds the
-// estimate. A repeated renewal returns the same ID, and the larger usage counts.
+// A renewal counts the usage so far, and keeps the rest of the estimate reserved, so the bucket
+// pays no more than before unless the usage exceeds the estimate. A repeated renewal returns the
+// same ID, and the larger usage counts.
 func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := reserver(t)
@@ -103,7 +104,8 @@ func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
 	}
 }
 
-// remoteCoordinator is a fake leader of strict limits on another node. Once it is elected, it confirms every operation.
+// remoteCoordinator is a fake leader of strict limits on another node. Once it is elected, it
+// confirms every operation.
 type remoteCoordinator struct {
 	limiter.Coordinator
 	elected bool
@@ -118,8 +120,8 @@ func (c *remoteCoordinator) Forward(op *limiter.Operation) bool {
 func (c *remoteCoordinator) Available() bool   { return c.elected }
 func (c *remoteCoordinator) Coordinates() bool { return false }
 
-// A reservation has a record for an ordinary limit and one for a strict limit. After a crash of all nodes, a node may have only the first until a
-// leader is elected, however long that takes.
+// A reservation has a record for an ordinary limit and one for a strict limit. After a crash of all
+// nodes, a node may have only the first until a leader is elected, however long that takes.
 func TestARenewalWaitsForAStrictPartUntilAfterAnElection(t *testing.T) {
 	for _, arrives := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

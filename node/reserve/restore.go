@@ -11,21 +11,22 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// restoreMargin is the minimum remaining lifetime, in seconds, of a restored record with a pending charge or refund, so that a node has time to apply
-// it.
+// restoreMargin is the minimum remaining lifetime, in seconds, of a restored record with a pending
+// charge or refund, so that a node has time to apply it.
 const restoreMargin = 10
 
 // Backup holds the records of a backup that is being restored. It is for use within this module.
 //
-// A record whose retention has ended cannot be merged, because this cluster may have applied and forgotten it, and would apply it again. Instead, its
-// pending refund is subtracted from the usage that its bucket restores.
+// A record whose retention has ended cannot be merged, because this cluster may have applied and
+// forgotten it, and would apply it again. Instead, its pending refund is subtracted from the usage
+// that its bucket restores.
 type Backup struct {
 	r     *Reservations
 	live  []*reservation // the decoded records that Merge merges
 	owing map[bucketName][]debt
 
-	// There can be millions of records, so those with no pending charge or refund, in this cluster or in the backup, stay encoded in Backup.batches.
-	// The others are in Backup.decoded.
+	// There can be millions of records, so those with no pending charge or refund, in this cluster
+	// or in the backup, stay encoded in Backup.batches. The others are in Backup.decoded.
 	batches [][]byte
 	decoded map[Part]*debt
 	debts   []*debt // the values of decoded, in the order of the backup
@@ -36,7 +37,8 @@ type Backup struct {
 	charges map[bucketName]int64 // for each sliding window, the tokens that ended records have yet to charge
 }
 
-// debt is what one record has yet to refund to its bucket, in tokens. See crdt.Owed for the fields ended, open and known.
+// debt is what one record has yet to refund to its bucket, in tokens. See crdt.Owed for the fields
+// ended, open and known.
 type debt struct {
 	rec                *reservation
 	ended, open, known int64
@@ -49,8 +51,9 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 	return ReadBackupWithBuckets(r, batches, nil)
 }
 
-// ReadBackupWithBuckets is like ReadBackup, and also takes the backup's batches of buckets, by which it divides the settlements of spending chains.
-// The backup's plans and top-ups must have been restored.
+// ReadBackupWithBuckets is like ReadBackup, and also takes the backup's batches of buckets, by
+// which it divides the settlements of spending chains. The backup's plans and top-ups must have
+// been restored.
 func ReadBackupWithBuckets(r *Reservations, batches, buckets [][]byte) (*Backup, error) {
 	b := &Backup{
 		r: r, batches: batches, owing: map[bucketName][]debt{}, decoded: map[Part]*debt{},
@@ -80,7 +83,8 @@ func ReadBackupWithBuckets(r *Reservations, batches, buckets [][]byte) (*Backup,
 	return b, nil
 }
 
-// decode decodes the records that may have a pending charge or refund, together with the rest of their spending chains.
+// decode decodes the records that may have a pending charge or refund, together with the rest of
+// their spending chains.
 func (b *Backup) decode() error {
 	wanted := map[Part]bool{} // a link is represented by its head
 	missingLinks := map[Part]int{}
@@ -135,7 +139,8 @@ func (b *Backup) each(visit func(*reservations.Reservation)) {
 	}
 }
 
-// mayOwe reports whether a backup's record may have a pending charge or refund, in the backup or once it is merged.
+// mayOwe reports whether a backup's record may have a pending charge or refund, in the backup or
+// once it is merged.
 func (r *Reservations) mayOwe(theirs *reservation) bool {
 	if !theirs.Known() || !theirs.isFinished() {
 		return true
@@ -150,8 +155,9 @@ func (r *Reservations) mayOwe(theirs *reservation) bool {
 	return known != 0 || pending != 0 || versionOf(ours.Split) != versionOf(theirs.Split)
 }
 
-// compareWithOurs completes a debt from this node's copy of its record. A settled record is merged with that copy, because the usage that the
-// restore notes must be the one that the record will have here.
+// compareWithOurs completes a debt from this node's copy of its record. A settled record is merged
+// with that copy, because the usage that the restore notes must be the one that the record will
+// have here.
 func (b *Backup) compareWithOurs(d *debt) {
 	b.r.mu.Lock()
 	defer b.r.mu.Unlock()
@@ -165,8 +171,9 @@ func (b *Backup) compareWithOurs(d *debt) {
 	}
 }
 
-// owedBefore compares this node's copy of a record with that of a backup. The first result is what this node's copy would have to refund to its
-// bucket without the changes that this cluster has made to it, and the second is what it has to refund with them.
+// owedBefore compares this node's copy of a record with that of a backup. The first result is what
+// this node's copy would have to refund to its bucket without the changes that this cluster has
+// made to it, and the second is what it has to refund with them.
 func owedBefore(ours, theirs *reservation) (tokens, pending int64) {
 	for _, s := range ours.Account() {
 		if theirs.AppliedBy(s.Writer) {
@@ -179,8 +186,9 @@ func owedBefore(ours, theirs *reservation) (tokens, pending int64) {
 	return tokens, ours.Net() - ours.Target(math.MaxInt64)
 }
 
-// Owed returns what the backup's records have yet to refund to one of its buckets. It must be called before that bucket is restored, and also
-// prepares the records for Merge (see orderAfter), and the bucket if it is a sliding window (see correctCells).
+// Owed returns what the backup's records have yet to refund to one of its buckets. It must be
+// called before that bucket is restored, and also prepares the records for Merge (see orderAfter),
+// and the bucket if it is a sliding window (see correctCells).
 func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	debts := b.owing[bucketName{limit, key}]
 	if len(debts) == 0 {
@@ -214,8 +222,9 @@ func toMilli(tokens int64) crdt.Milli {
 	return crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
 }
 
-// correctCells applies a debt to a sliding window of the backup, unless the record will do that after Merge. The sums in crdt.Owed correct only
-// the window's token bucket, because each estimate has to leave the cell of its own take. l may be nil.
+// correctCells applies a debt to a sliding window of the backup, unless the record will do that
+// after Merge. The sums in crdt.Owed correct only the window's token bucket, because each estimate
+// has to leave the cell of its own take. l may be nil.
 func (b *Backup) correctCells(l *limiter.Limit, bucket *crdt.Bucket, d *debt) {
 	if l != nil {
 		name := bucketName{d.rec.Limit, d.rec.bucketKey()}
@@ -232,8 +241,9 @@ func (b *Backup) correctCells(l *limiter.Limit, bucket *crdt.Bucket, d *debt) {
 	}
 }
 
-// resetInOtherHistory returns when this cluster last reset the quota to which a bucket of the backup will be added, in Unix milliseconds. It returns 0
-// if there was no reset, or if the two buckets have the same history and will be merged.
+// resetInOtherHistory returns when this cluster last reset the quota to which a bucket of the
+// backup will be added, in Unix milliseconds. It returns 0 if there was no reset, or if the two
+// buckets have the same history and will be merged.
 func (b *Backup) resetInOtherHistory(limit, key string, bucket *crdt.Bucket) int64 {
 	l := b.r.Takes.Find(limit)
 	if l == nil || l.Window == crdt.NoWindow || l.Holding(bucket.Gen) == nil {
@@ -246,8 +256,9 @@ func (b *Backup) resetInOtherHistory(limit, key string, bucket *crdt.Bucket) int
 	return live.ResetAt()
 }
 
-// orderAfter orders another cluster's record against a reset in this cluster, and reports whether the reset has cleared its estimate. That depends
-// on when the estimate arrived here, and not on when it was taken. So a record that is new here is dated after the reset, which would otherwise
+// orderAfter orders another cluster's record against a reset in this cluster, and reports whether
+// the reset has cleared its estimate. That depends on when the estimate arrived here, and not on
+// when it was taken. So a record that is new here is dated after the reset, which would otherwise
 // block its refund.
 func (b *Backup) orderAfter(resetAt int64, theirs *reservation) (isCleared bool) {
 	b.r.mu.Lock()
@@ -259,15 +270,17 @@ func (b *Backup) orderAfter(resetAt int64, theirs *reservation) (isCleared bool)
 	return false
 }
 
-// Joined records that a bucket of the backup shares its history with the live bucket of the same limit and key.
+// Joined records that a bucket of the backup shares its history with the live bucket of the same
+// limit and key.
 func (b *Backup) Joined(limit, key string) {
 	if _, hasReset := b.joined[bucketName{limit, key}]; hasReset {
 		b.joined[bucketName{limit, strings.Clone(key)}] = true // the caller reuses the memory of key
 	}
 }
 
-// isSeparateReset reports whether a record is a quota reset that this cluster has also made with the same idempotency key, but in a bucket with an
-// unrelated history. The two resets have cleared different usage, so neither may be undone as a duplicate.
+// isSeparateReset reports whether a record is a quota reset that this cluster has also made with
+// the same idempotency key, but in a bucket with an unrelated history. The two resets have cleared
+// different usage, so neither may be undone as a duplicate.
 func (b *Backup) isSeparateReset(in *reservations.Reservation) bool {
 	if in.Request != reservations.QuotaReset || b.joined[bucketName{in.Limit, in.Key}] {
 		return false
@@ -277,7 +290,8 @@ func (b *Backup) isSeparateReset(in *reservations.Reservation) bool {
 	return b.r.peek(in.ID) == nil && slices.ContainsFunc(b.r.attempts(in.ID), func(ours *reservation) bool { return !b.resets[ours.ID] })
 }
 
-// Merge merges the records that have not ended, and charges sliding windows for those that have. Their buckets must have been restored.
+// Merge merges the records that have not ended, and charges sliding windows for those that have.
+// Their buckets must have been restored.
 func (b *Backup) Merge() {
 	for name, tokens := range b.charges {
 		b.r.Takes.AdjustAt(b.r.Takes.Find(name.limit), name.key, tokens)
@@ -295,7 +309,8 @@ func (b *Backup) Merge() {
 	})
 }
 
-// Restore merges a batch that Save made for a backup. Unlike Load, it skips reservations that have ended.
+// Restore merges a batch that Save made for a backup. Unlike Load, it skips reservations that have
+// ended.
 func (c *Items) Restore(batch []byte) error {
 	b, err := ReadBackup(c.r, [][]byte{batch})
 	if err == nil {

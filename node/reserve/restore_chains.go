@@ -7,10 +7,12 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
-// A restore notes in each quota what the backup's records will finally have paid, so that a later backup adds only the difference. It must
-// therefore know each quota's share of a settlement, even if the backup was made before the split, or before a link had followed it.
+// A restore notes in each quota what the backup's records will finally have paid, so that a later
+// backup adds only the difference. It must therefore know each quota's share of a settlement, even
+// if the backup was made before the split, or before a link had followed it.
 
-// resolveChains divides the settlements that await their split, and brings all links in line with their heads.
+// resolveChains divides the settlements that await their split, and brings all links in line with
+// their heads.
 func (b *Backup) resolveChains(bucketBatches [][]byte, now int64) error {
 	var waiting []*reservation
 	for _, d := range b.debts {
@@ -39,7 +41,8 @@ func (b *Backup) resolveChains(bucketBatches [][]byte, now int64) error {
 	return nil
 }
 
-// followHead is Reservations.follow for the records of the backup. A missing link without usage is created only to undo this cluster's copy.
+// followHead is Reservations.follow for the records of the backup. A missing link without usage is
+// created only to undo this cluster's copy.
 func (b *Backup) followHead(head *reservation, create bool) {
 	for _, s := range head.Split.All() {
 		if s.Limit == head.Limit {
@@ -117,8 +120,8 @@ func readQuotas(batch []byte, quotas map[bucketName]*savedQuota) error {
 	}
 }
 
-// divide splits a settlement by the confirmed usage in the backup. The split gets the lowest possible version, so that the one which the backup's
-// cluster makes will replace it.
+// divide splits a settlement by the confirmed usage in the backup. The split gets the lowest
+// possible version, so that the one which the backup's cluster makes will replace it.
 func (b *Backup) divide(head *reservation, quotas map[bucketName]*savedQuota, now int64) {
 	split := &reservations.Split{Version: versionOf(head.Split) + 1}
 	left, _ := head.Used()

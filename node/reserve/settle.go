@@ -14,23 +14,25 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// SettleTogether records the actual usage of a reservation, for each limit that has a part in it. It gets the tokens for a limit from the callback.
-// The callback's limit is nil if the reservation is for a single limit and has not reached this node. Either all parts are settled, or none.
+// SettleTogether records the actual usage of a reservation, for each limit that has a part in it.
+// It gets the tokens for a limit from the callback. The callback's limit is nil if the reservation
+// is for a single limit and has not reached this node. Either all parts are settled, or none.
 // Repeating a settlement changes nothing. The error is an *api.Refusal.
 func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	r.awaitStart()
 	return r.settle(id, used, true)
 }
 
-// awaitStart waits until a node that runs without gossip has loaded the reservations it saved before its restart.
+// awaitStart waits until a node that runs without gossip has loaded the reservations it saved
+// before its restart.
 func (r *Reservations) awaitStart() {
 	if r.draft == nil { // the leader's working copy must not wait, as it is used under a lock that startup needs
 		private.Of(r.Takes).StartGate().Wait()
 	}
 }
 
-// TrySettle settles a known reservation of one limit. The parameter name is "used", or the name of the amount that the limit counts. TrySettle
-// returns false if it has done nothing.
+// TrySettle settles a known reservation of one limit. The parameter name is "used", or the name of
+// the amount that the limit counts. TrySettle returns false if it has done nothing.
 //
 // Deprecated: Use [Reservations.SettleTogether].
 func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool {
@@ -54,8 +56,9 @@ func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool 
 	return true
 }
 
-// settle records a settlement on this node, and sends it to the leader if it may concern a strict limit. If this node has no record of the
-// reservation, it stores the usage in a placeholder, or returns errUnknown if placeholder is false.
+// settle records a settlement on this node, and sends it to the leader if it may concern a strict
+// limit. If this node has no record of the reservation, it stores the usage in a placeholder, or
+// returns errUnknown if placeholder is false.
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))
 	if err == nil && r.Takes.HasStrict() {
@@ -73,7 +76,8 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(make([]part, 0, usualParts), id, now, used)
-	// errUnknown takes precedence over err, because without a record, this node cannot know which amounts the caller has to report.
+	// errUnknown takes precedence over err, because without a record, this node cannot know which
+	// amounts the caller has to report.
 	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil {
 		return nil, nil, errUnknown
 	}
@@ -146,7 +150,8 @@ func (r *Reservations) describe(out *Settled, rec *reservation, now int64) {
 	out.Applied = r.isApplied(rec, now)
 }
 
-// ReservedOn returns the limits whose usage SettleTogether may ask its callback for, or none if the ID is invalid.
+// ReservedOn returns the limits whose usage SettleTogether may ask its callback for, or none if the
+// ID is invalid.
 func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
 	// This wrapper is inlined, so the slice can be on the caller's stack.
 	return r.appendReservedOn(make([]*limiter.Limit, 0, usualParts), id)
@@ -167,8 +172,8 @@ func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*l
 	return limits
 }
 
-// end records the usage of a reservation. If this node is responsible for the reservation's bucket changes, it also charges or credits the difference
-// from the estimate.
+// end records the usage of a reservation. If this node is responsible for the reservation's bucket
+// changes, it also charges or credits the difference from the estimate.
 func (r *Reservations) end(rec *reservation, used, now int64) {
 	if rec.Settle(used) {
 		if rec.duplicate {
@@ -182,8 +187,8 @@ func (r *Reservations) end(rec *reservation, used, now int64) {
 	}
 }
 
-// noteEnd wakes gossip for a settlement that frees one of the last calls of a concurrency limit. It also does so for a large correction, which another
-// node may have to apply.
+// noteEnd wakes gossip for a settlement that frees one of the last calls of a concurrency limit. It
+// also does so for a large correction, which another node may have to apply.
 func (r *Reservations) noteEnd(rec *reservation, used int64) {
 	l := rec.limit
 	if l == nil {
@@ -219,7 +224,8 @@ func (p *part) usedBefore() (tokens int64, settled bool) {
 	return p.rec.Used()
 }
 
-// findParts returns the parts of the reservation with a client's ID, using the memory of the empty slice parts. Caller holds mu.
+// findParts returns the parts of the reservation with a client's ID, using the memory of the empty
+// slice parts. Caller holds mu.
 func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, error) {
 	_, group, _ := strings.Cut(id, ".")
 	base, err := r.parseID(id, now)
@@ -265,16 +271,19 @@ func (r *Reservations) parts(room []part, id string, now int64, used func(l *lim
 	return parts, nil
 }
 
-// slotMark is the last two bytes of the random part of an ID that reserves only a concurrency limit. It tells a node that has no record of the
-// reservation that the settlement needs no amount. Another ID can have the mark by chance, so an amount that is given still counts.
+// slotMark is the last two bytes of the random part of an ID that reserves only a concurrency
+// limit. It tells a node that has no record of the reservation that the settlement needs no amount.
+// Another ID can have the mark by chance, so an amount that is given still counts.
 const slotMark = "\x51\x07"
 
 func isSlot(id reservations.ID) bool { return string(id[10:12]) == slotMark }
 
-// mayBeSlot reports whether a part has the mark of a slot, and its record does not contradict that. The limit may be of another kind by now.
+// mayBeSlot reports whether a part has the mark of a slot, and its record does not contradict that.
+// The limit may be of another kind by now.
 func (p *part) mayBeSlot() bool { return isSlot(p.id) && (p.reservedOn == nil || p.rec.Apart) }
 
-// markSlot returns the random part of an ID, with slotMark added if the request is only for a concurrency limit.
+// markSlot returns the random part of an ID, with slotMark added if the request is only for a
+// concurrency limit.
 func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
 	if group == "" && len(asks) == 1 && asks[0].Limit.InFlight {
 		copy(random[10:], slotMark)
@@ -282,14 +291,16 @@ func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
 	return random
 }
 
-// isShadow reports whether a part of a group's reservation is for a limit that is in shadow mode, or was when the reservation was made.
+// isShadow reports whether a part of a group's reservation is for a limit that is in shadow mode,
+// or was when the reservation was made.
 func (r *Reservations) isShadow(p *part) bool {
 	l := r.Takes.Find(p.limit)
 	return l != nil && l.Shadow || p.reservedOn != nil && p.reservedOn.Shadow
 }
 
-// appendCandidates appends the versions of a part's limit that may have been active when it was reserved, the most likely first. There can be
-// several, because a stored reservation has only the limit's name and the second in which it was made.
+// appendCandidates appends the versions of a part's limit that may have been active when it was
+// reserved, the most likely first. There can be several, because a stored reservation has only the
+// limit's name and the second in which it was made.
 func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group string) []*limiter.Limit {
 	add := func(l *limiter.Limit) {
 		if group == "" || l != nil && hasPart(group, l) {
@@ -314,8 +325,8 @@ func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group 
 	return limits
 }
 
-// readUsed sets p.used and p.reservedOn from the first candidate version of the limit for which the callback returns an amount. If there is none, it
-// returns the first error.
+// readUsed sets p.used and p.reservedOn from the first candidate version of the limit for which the
+// callback returns an amount. If there is none, it returns the first error.
 func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit) (int64, error)) (first error) {
 	if len(candidates) == 0 {
 		p.used = p.rec.Cost // this node does not know the name of the limit's amount, so the estimate counts as the usage
@@ -332,7 +343,8 @@ func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit)
 	return first
 }
 
-// partAt returns the part with an ID. The parameter current is the active version of its limit, or nil if the caller does not know it.
+// partAt returns the part with an ID. The parameter current is the active version of its limit, or
+// nil if the caller does not know it.
 func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
 	p := part{limit: limit, id: id, rec: r.find(id), reservedOn: current}
 	if p.rec != nil && p.rec.Known() {
@@ -344,11 +356,11 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 	return p
 }
 
-// groupParts fills an empty slice with the parts of a group's reservation, sorted by limit. It returns the limits that were reserved, even if the
-// group has changed since.
+// groupParts fills an empty slice with the parts of a group's reservation, sorted by limit. It
+// returns the limits that were reserved, even if the group has changed since.
 //
-// A limit of the group may have no part on this node because the part is still on its way from another node, because the limit was added later, or
-// because the part's customer was erased.
+// A limit of the group may have no part on this node because the part is still on its way from
+// another node, because the limit was added later, or because the part's customer was erased.
 func (r *Reservations) groupParts(parts []part, base reservations.ID, group string) []part {
 	set := r.Takes.InForce()
 	r.noteLimits(set)
@@ -368,15 +380,17 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 	return parts
 }
 
-// expectsWholeGroup reports whether the missing parts of a group's reservation count as in transit, given a part that this node has. They do not if this
-// run of the node has made the reservation, or if there was an edit or an erasure since. Caller holds mu.
+// expectsWholeGroup reports whether the missing parts of a group's reservation count as in transit,
+// given a part that this node has. They do not if this run of the node has made the reservation, or
+// if there was an edit or an erasure since. Caller holds mu.
 func (r *Reservations) expectsWholeGroup(rec *reservation) bool {
 	isOwn := rec.fresh && rec.Node == r.Node
 	return !isOwn && rec.made() > r.limitsChanged && !r.mayHaveLostParts(rec)
 }
 
-// doubtfulParts returns the limits of a group that groupParts has left out, although this node has not seen an edit that added them. Their records
-// may not have arrived yet, so they are settled too, if the caller has an amount for them.
+// doubtfulParts returns the limits of a group that groupParts has left out, although this node has
+// not seen an edit that added them. Their records may not have arrived yet, so they are settled
+// too, if the caller has an amount for them.
 func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) {
 	_, group, _ := strings.Cut(id, ".")
 	first := parts[0]
@@ -395,7 +409,8 @@ func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) 
 	return doubtful
 }
 
-// noteLimits records the time and the previous limits when the config has changed. The start of the node counts as such a change. Caller holds mu.
+// noteLimits records the time and the previous limits when the config has changed. The start of the
+// node counts as such a change. Caller holds mu.
 func (r *Reservations) noteLimits(set *limit.InForce) {
 	if r.limits == nil || set.Set.Edition != r.limits.Set.Edition {
 		r.limitsBefore, r.limits = r.limits, set

@@ -18,8 +18,9 @@ import (
 // confirmWithin is how long members have to confirm that they lack a reservation.
 const confirmWithin = time.Second
 
-// estimateOnly is a prefix for the ID in ConfirmLack. It asks a member to ignore placeholders, which are settlements stored without their
-// reservation. An older member rejects the prefixed ID as invalid, and so confirms nothing.
+// estimateOnly is a prefix for the ID in ConfirmLack. It asks a member to ignore placeholders,
+// which are settlements stored without their reservation. An older member rejects the prefixed ID
+// as invalid, and so confirms nothing.
 const estimateOnly = "estimate:"
 
 var (
@@ -30,8 +31,9 @@ var (
 	errMayExist = errors.New("reserve: the reservation may exist")
 )
 
-// SettleUnlessLost is like SettleTogether, but returns status 410 and records nothing if all members confirm that they lack the reservation. It may
-// wait up to a second for them. A repeated settlement also gets 410 once it has been withdrawn: see settle_withdraw.go.
+// SettleUnlessLost is like SettleTogether, but returns status 410 and records nothing if all
+// members confirm that they lack the reservation. It may wait up to a second for them. A repeated
+// settlement also gets 410 once it has been withdrawn: see settle_withdraw.go.
 func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	out, err := r.settle(id, used, false)
 	if err == nil && out[0].Again && r.withdrawIfLost(id) {
@@ -45,8 +47,9 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	if errors.Is(err, errUnknown) {
 		return nil, errLost
 	}
-	// While a member runs an older release, IDs lack slotMark, which identifies the reservation of a concurrency limit. Only the record then shows
-	// that the settlement needs no amount, so wait for the record to arrive before returning the error.
+	// While a member runs an older release, IDs lack slotMark, which identifies the reservation of
+	// a concurrency limit. Only the record then shows that the settlement needs no amount, so wait
+	// for the record to arrive before returning the error.
 	end := time.Now().Add(confirmWithin)
 	for err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end) {
 		time.Sleep(20 * time.Millisecond)
@@ -57,15 +60,17 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	return out, err
 }
 
-// mayDeclareLost reports whether this node knows all members that could have a reservation. If there are strict limits, it must also reach their
-// leader, or it could be a new node that has not found its cluster yet.
+// mayDeclareLost reports whether this node knows all members that could have a reservation. If
+// there are strict limits, it must also reach their leader, or it could be a new node that has not
+// found its cluster yet.
 func (r *Reservations) mayDeclareLost() bool {
 	_, hasLeader := r.Takes.Coordinates()
 	return r.caughtUp() && (hasLeader || !r.Takes.HasStrict())
 }
 
-// othersLack reports whether all other members confirm in time that they lack a reservation. It returns false at once if a member has been silent for
-// gossip.lease. Config.Confirm fails at once for an older member, and waits for a member whose version is not known yet.
+// othersLack reports whether all other members confirm in time that they lack a reservation. It
+// returns false at once if a member has been silent for gossip.lease. Config.Confirm fails at once
+// for an older member, and waits for a member whose version is not known yet.
 func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
@@ -83,9 +88,10 @@ func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	return g.Wait() == nil
 }
 
-// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. A placeholder, which is a settlement stored without its
-// reservation, counts as a record, because that settlement was accepted and may still be applied. A node that is about to cancel such a settlement
-// prefixes id with estimateOnly, which makes ConfirmLack ignore placeholders.
+// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. A
+// placeholder, which is a settlement stored without its reservation, counts as a record, because
+// that settlement was accepted and may still be applied. A node that is about to cancel such a
+// settlement prefixes id with estimateOnly, which makes ConfirmLack ignore placeholders.
 func (r *Reservations) ConfirmLack(id string) error {
 	if !r.caughtUp() {
 		return errMayExist

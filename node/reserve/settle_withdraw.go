@@ -9,16 +9,20 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
-// A settlement that arrives before its reservation gets status 202, and waits in a placeholder record. If the caller repeats the settlement and the
-// reservation is lost, the node withdraws the settlement and returns 410, so that the caller charges the usage instead. The withdrawal is a separate
-// record, which is replicated and stored. If the reservation arrives after all, the withdrawal voids it.
+// A settlement that arrives before its reservation gets status 202, and waits in a placeholder
+// record. If the caller repeats the settlement and the reservation is lost, the node withdraws the
+// settlement and returns 410, so that the caller charges the usage instead. The withdrawal is a
+// separate record, which is replicated and stored. If the reservation arrives after all, the
+// withdrawal voids it.
 
-// reconfirmWithin is how long members have to confirm that they lack the reservation of a repeated settlement. It is shorter than the clients' timeout,
-// because a client that times out would treat this healthy node as failed.
+// reconfirmWithin is how long members have to confirm that they lack the reservation of a repeated
+// settlement. It is shorter than the clients' timeout, because a client that times out would treat
+// this healthy node as failed.
 const reconfirmWithin = 150 * time.Millisecond
 
-// withdrawalID returns the ID of the record that withdraws a part's settlement. An ID contains a deadline, which determines how long its record is kept.
-// The withdrawal must outlive the part, so it gets a later deadline: the latest one that every release accepts.
+// withdrawalID returns the ID of the record that withdraws a part's settlement. An ID contains a
+// deadline, which determines how long its record is kept. The withdrawal must outlive the part, so
+// it gets a later deadline: the latest one that every release accepts.
 func withdrawalID(id Part) Part {
 	sum := sha256.Sum256(append([]byte("withdrawn "), id[:]...))
 	made, _ := id.Made()
@@ -28,8 +32,8 @@ func withdrawalID(id Part) Part {
 // isWithdrawn reports whether a part's settlement has been withdrawn. Caller holds mu.
 func (r *Reservations) isWithdrawn(id Part) bool { return r.placeOf(withdrawalID(id)) != 0 }
 
-// withdrawIfLost withdraws a repeated settlement if its reservation is lost. It reports whether the settlement is withdrawn, by this call or an
-// earlier one.
+// withdrawIfLost withdraws a repeated settlement if its reservation is lost. It reports whether the
+// settlement is withdrawn, by this call or an earlier one.
 func (r *Reservations) withdrawIfLost(id string) bool {
 	lost := r.isLost(id)
 	now := r.Wall().Unix()
@@ -58,14 +62,16 @@ func (r *Reservations) isLost(id string) bool {
 	if r.Wall().Unix() < lastChance {
 		return r.othersLack(estimateOnly+id, reconfirmWithin)
 	}
-	// The placeholder is about to expire, and after that nobody can tell whether the settlement has counted. So stop waiting for the unreachable
-	// members, and decide if at least half of all members are reachable.
+	// The placeholder is about to expire, and after that nobody can tell whether the settlement has
+	// counted. So stop waiting for the unreachable members, and decide if at least half of all
+	// members are reachable.
 	state := r.Refill.State.Load()
 	return state.Majority || 2*state.Reachable == state.Members
 }
 
-// isOverdue reports whether a settlement has waited for its reservation for at least a lease, which is the time that it takes to notice a crashed member.
-// lastChance is the Unix time, in seconds, one minute before the waiting settlement is forgotten.
+// isOverdue reports whether a settlement has waited for its reservation for at least a lease, which
+// is the time that it takes to notice a crashed member. lastChance is the Unix time, in seconds,
+// one minute before the waiting settlement is forgotten.
 func (r *Reservations) isOverdue(id string) (lastChance int64, overdue bool) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
@@ -96,7 +102,8 @@ func (r *Reservations) withdraw(id string, p *part, now int64) {
 	r.voidIfWithdrawn(p.rec, now)
 }
 
-// voidIfWithdrawn cancels a reservation whose caller has been told to charge its usage. Caller holds mu.
+// voidIfWithdrawn cancels a reservation whose caller has been told to charge its usage. Caller
+// holds mu.
 func (r *Reservations) voidIfWithdrawn(rec *reservation, now int64) {
 	if !rec.Known() || rec.Void || !r.isWithdrawn(rec.ID) {
 		return
@@ -108,8 +115,9 @@ func (r *Reservations) voidIfWithdrawn(rec *reservation, now int64) {
 	r.note(rec, r.local())
 }
 
-// reportUnmatched is called for each record that is being forgotten. If it is a placeholder whose reservation never arrived and whose settlement was
-// not withdrawn, its usage is never billed, so reportUnmatched counts and logs it. Caller holds mu.
+// reportUnmatched is called for each record that is being forgotten. If it is a placeholder whose
+// reservation never arrived and whose settlement was not withdrawn, its usage is never billed, so
+// reportUnmatched counts and logs it. Caller holds mu.
 func (r *Reservations) reportUnmatched(rec *reservation) {
 	used, _ := rec.Used()
 	if rec.Known() || used <= 0 || r.isWithdrawn(rec.ID) {

@@ -23,13 +23,15 @@ type unsaved struct {
 	marks [2]delta.Marks          // the places of the changed records, by the family of their segment
 	used  [store.AllSegments]bool // the segments that have had a record
 
-	// A store that lags can show a delta before an earlier one, and so a refunded bucket beside a record from before the refund. So a delta repeats
-	// those records of its buckets that have replaced a stored copy within the lag.
+	// A store that lags can show a delta before an earlier one, and so a refunded bucket beside a
+	// record from before the refund. So a delta repeats those records of its buckets that have
+	// replaced a stored copy within the lag.
 	replaced map[uint32]int64 // by place, the Refill.Local of the change; nil if no store lags
 	copiedAt int64            // Unix seconds; a record that was made later has no stored copy yet
 }
 
-// segmentFor returns the segment of a record. It does not move after an edit, or a rewrite of the old segment could drop it.
+// segmentFor returns the segment of a record. It does not move after an edit, or a rewrite of the
+// old segment could drop it.
 func (r *Reservations) segmentFor(rec *reservation) store.Segment {
 	p := &r.places[rec.place]
 	if p.stored == 0 && rec.Known() {
@@ -102,7 +104,8 @@ func (s *storedRecords) Next(family int, include func(limit, key string)) int {
 	return count
 }
 
-// visitPlaces calls visit for those of some places that have a record. It holds mu for a stretch of them at a time.
+// visitPlaces calls visit for those of some places that have a record. It holds mu for a stretch of
+// them at a time.
 func (r *Reservations) visitPlaces(places []uint32, visit func(at uint32)) {
 	for some := range slices.Chunk(places, lookedAtOnce) {
 		r.mu.Lock()
@@ -124,7 +127,8 @@ func (s *storedRecords) Copy(family int, in func(store.Segment) bool, isDelta bo
 	return c
 }
 
-// places returns the places of the records that a delta needs and of those that it may repeat, or all places.
+// places returns the places of the records that a delta needs and of those that it may repeat, or
+// all places.
 func (s *storedRecords) places(family int, isDelta bool) (places, repeated []uint32) {
 	s.r.mu.Lock()
 	count := len(s.r.places)
@@ -202,7 +206,8 @@ func (s *storedRecords) NoteValue(from store.Origin) {
 	s.newest[from.Segment] = max(s.newest[from.Segment], from.Ran)
 }
 
-// Load holds back a record whose retention has ended until all stores have been read, because a newer value may show that it is obsolete.
+// Load holds back a record whose retention has ended until all stores have been read, because a
+// newer value may show that it is obsolete.
 func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, isNews bool) {
 	c := &storedCopy{Reservation: rec, Origin: from}
 	switch other := s.past[rec.ID]; {
@@ -214,7 +219,8 @@ func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, i
 	case s.past != nil && s.r.Wall().Unix() > rec.KeptUntil() && !s.isObsolete(c):
 		s.past[rec.ID] = c
 	case s.past == nil && !isNews && !s.r.endsByHorizon(rec) && s.isForgotten(rec):
-		// A running node that has the bucket has had the record too, and has seen it end. The copy is a former owner's, and would be refunded again.
+		// A running node that has the bucket has had the record too, and has seen it end. The copy
+		// is a former owner's, and would be refunded again.
 	default:
 		s.join(c)
 	}
@@ -241,10 +247,13 @@ func (s *storedRecords) join(c *storedCopy) {
 	}
 }
 
-// isObsolete reports whether a record's segment was stored again, without the record, after the cluster had run until the end of its retention. That
-// writer has then applied and forgotten it. The copy comes from a value that nobody updates, such as a former owner's, and would be refunded again.
+// isObsolete reports whether a record's segment was stored again, without the record, after the
+// cluster had run until the end of its retention. That writer has then applied and forgotten it.
+// The copy comes from a value that nobody updates, such as a former owner's, and would be refunded
+// again.
 //
-// A record of a strict limit can wait for a leader beyond its retention. The horizon decides on it, unless that was lost with the disks.
+// A record of a strict limit can wait for a leader beyond its retention. The horizon decides on it,
+// unless that was lost with the disks.
 func (s *storedRecords) isObsolete(c *storedCopy) bool {
 	_, isSettled := c.Used()
 	isUnpaid := isSettled && c.Target(0) != c.Net()

@@ -7,14 +7,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The leader executes strict requests in a working copy of the reservation table (see draft.go), and only that copy changes the buckets of a strict limit.
-// So a settlement is recorded on the node that receives it, and then sent to the leader.
+// The leader executes strict requests in a working copy of the reservation table (see draft.go),
+// and only that copy changes the buckets of a strict limit. So a settlement is recorded on the node
+// that receives it, and then sent to the leader.
 
 // Part identifies one limit's part of a reservation.
 type Part = reservations.ID
 
-// share sends the records of the given parts to the leader if any of them may belong to a strict limit. It reports whether it tried to send them, and
-// whether the leader confirmed them. id is the ID by which the client knows the whole reservation.
+// share sends the records of the given parts to the leader if any of them may belong to a strict
+// limit. It reports whether it tried to send them, and whether the leader confirmed them. id is the
+// ID by which the client knows the whole reservation.
 func (r *Reservations) share(id string, parts []Part) (tried, confirmed bool) {
 	if !r.Takes.HasStrict() || r.draft != nil {
 		return false, false
@@ -31,10 +33,12 @@ func (r *Reservations) share(id string, parts []Part) (tried, confirmed bool) {
 	return strict, strict && r.Takes.Share(nil, parts)
 }
 
-// isUpgraded reports whether no member is known to run a release without idempotency keys. See Config.Upgraded.
+// isUpgraded reports whether no member is known to run a release without idempotency keys. See
+// Config.Upgraded.
 func (r *Reservations) isUpgraded() bool { return r.Upgraded != nil && r.Upgraded() }
 
-// hasStrict reports whether any of the limiter.Asks uses a strict limit, even one that cannot deny the request.
+// hasStrict reports whether any of the limiter.Asks uses a strict limit, even one that cannot deny
+// the request.
 func hasStrict(asks []limiter.Ask) bool {
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Strict && !a.Exempt || a.Chain.ReachesStrict {
@@ -44,8 +48,9 @@ func hasStrict(asks []limiter.Ask) bool {
 	return false
 }
 
-// shareSettled sends a settlement to the leader if necessary, and updates the slice out with what the leader has recorded and applied. It returns an error
-// if the leader already has a settlement with a different amount.
+// shareSettled sends a settlement to the leader if necessary, and updates the slice out with what
+// the leader has recorded and applied. It returns an error if the leader already has a settlement
+// with a different amount.
 func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) error {
 	tried, confirmed := r.share(id, parts)
 	if !tried {
@@ -77,8 +82,9 @@ func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) erro
 	return nil
 }
 
-// freesAllowance reports whether a settlement has given tokens back to a nearly empty quota whose chain leads to a strict quota. Until the leader
-// learns of these tokens, it would spend the next quota of the chain instead.
+// freesAllowance reports whether a settlement has given tokens back to a nearly empty quota whose
+// chain leads to a strict quota. Until the leader learns of these tokens, it would spend the next
+// quota of the chain instead.
 func (r *Reservations) freesAllowance(s Settled) bool {
 	e := &s.Estimate
 	l := r.Takes.Find(e.Limit)
@@ -97,8 +103,10 @@ func (r *Reservations) isStrict(rec *reservation) bool {
 	return l != nil && l.Strict
 }
 
-// mayBeStrict reports whether a record may affect a strict limit. That holds for the records of strict limits, and for a settlement that arrived before its
-// reservation, whose limit is still unknown. It also holds for the record of a spending chain that has changed, or may still change, a strict quota.
+// mayBeStrict reports whether a record may affect a strict limit. That holds for the records of
+// strict limits, and for a settlement that arrived before its reservation, whose limit is still
+// unknown. It also holds for the record of a spending chain that has changed, or may still change,
+// a strict quota.
 func (r *Reservations) mayBeStrict(rec *reservation) bool {
 	if !rec.Known() || r.isStrict(rec) || r.hasStrictShare(rec) {
 		return true
@@ -107,8 +115,9 @@ func (r *Reservations) mayBeStrict(rec *reservation) bool {
 	return mayChangeLaterQuotas && r.leadsToStrict(rec.Limit)
 }
 
-// mayApply reports whether this table may change a reservation's bucket. For a strict limit, only the leader's working copy may (see draft.go). For other
-// limits, only the node that owns the reservation may.
+// mayApply reports whether this table may change a reservation's bucket. For a strict limit, only
+// the leader's working copy may (see draft.go). For other limits, only the node that owns the
+// reservation may.
 func (r *Reservations) mayApply(rec *reservation) bool {
 	if r.isStrict(rec) {
 		return r.draft != nil
@@ -139,8 +148,8 @@ func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.
 	return packer.Take(nil), buckets
 }
 
-// PackStrict returns a batch of at most size bytes with reservations of strict limits, starting at cursor. next is the cursor for the following call, or 0
-// if no reservations are left.
+// PackStrict returns a batch of at most size bytes with reservations of strict limits, starting at
+// cursor. next is the cursor for the following call, or 0 if no reservations are left.
 func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next uint32) {
 	var packer reservations.Packer
 	for from, more := int(max(1, cursor)), true; more && next == 0; from += lookedAtOnce {
@@ -162,8 +171,8 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 	return packer.Take(nil), next
 }
 
-// StrictSums calls the function each for every reservation that may affect a strict limit. It passes the reservation's index in the table, a hash of its ID
-// and a hash of its state.
+// StrictSums calls the function each for every reservation that may affect a strict limit. It
+// passes the reservation's index in the table, a hash of its ID and a hash of its state.
 func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
 	c.r.sums(place.isUsed, c.r.mayBeStrict, func(id uint32, name, state uint64) {
 		if state != 0 {
@@ -172,7 +181,8 @@ func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
 	})
 }
 
-// StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it keeps them even if the table is full.
+// StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it
+// keeps them even if the table is full.
 func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
 	return Strict{r}.Merge(nil, batch)
 }

@@ -9,15 +9,18 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A charge, or the take of an unlimited customer, cannot be denied. A node that cannot reach a leader records it as unpaid, and changes no strict
-// bucket. The record is journaled and gossiped. The leader later charges the bucket for it, unless another attempt of the same request has already
-// counted. In this file, callers hold mu.
+// A charge, or the take of an unlimited customer, cannot be denied. A node that cannot reach a
+// leader records it as unpaid, and changes no strict bucket. The record is journaled and gossiped.
+// The leader later charges the bucket for it, unless another attempt of the same request has
+// already counted. In this file, callers hold mu.
 
-// leaderStamp is the stamp of the attempts that a leader has made. A stamp is a number in the ID of an attempt, which ranks the attempts of a retried
-// request so that only one counts. Only a refund has a higher stamp: see compareAttempts.
+// leaderStamp is the stamp of the attempts that a leader has made. A stamp is a number in the ID of
+// an attempt, which ranks the attempts of a retried request so that only one counts. Only a refund
+// has a higher stamp: see compareAttempts.
 const leaderStamp = math.MaxUint32 - 1
 
-// ownStamp returns the stamp for the attempts that this table records: leaderStamp in the leader's working copy, and 0 elsewhere.
+// ownStamp returns the stamp for the attempts that this table records: leaderStamp in the leader's
+// working copy, and 0 elsewhere.
 func (r *Reservations) ownStamp() uint64 {
 	if r.draft != nil {
 		return leaderStamp
@@ -25,7 +28,8 @@ func (r *Reservations) ownStamp() uint64 {
 	return 0
 }
 
-// leavesUnpaid reports whether this table must record the limiter.Ask as unpaid, because it needs a strict bucket, which only the leader may change.
+// leavesUnpaid reports whether this table must record the limiter.Ask as unpaid, because it needs a
+// strict bucket, which only the leader may change.
 func (r *Reservations) leavesUnpaid(a *limiter.Ask) bool {
 	if r.draft != nil || a.Exempt {
 		return false
@@ -33,12 +37,14 @@ func (r *Reservations) leavesUnpaid(a *limiter.Ask) bool {
 	return a.Limit.Strict || a.IsChain() && a.Chain.ReachesStrict
 }
 
-// isUnpaidTake reports whether one limit's part of a take or a reservation is for an unlimited customer, and has to be left for the leader to charge.
+// isUnpaidTake reports whether one limit's part of a take or a reservation is for an unlimited
+// customer, and has to be left for the leader to charge.
 func (r *Reservations) isUnpaidTake(a *limiter.Ask) bool {
 	return a.Limit.Unlimited && !a.Limit.InFlight && r.leavesUnpaid(a)
 }
 
-// draw is like limiter.Limiter.DrawHere, but takes no tokens for the elements of asks that are left for the leader to charge (see isUnpaidTake).
+// draw is like limiter.Limiter.DrawHere, but takes no tokens for the elements of asks that are left
+// for the leader to charge (see isUnpaidTake).
 func (r *Reservations) draw(asks []limiter.Ask) bool {
 	costs := make([]int64, 0, usualParts)
 	for i := range asks {
@@ -66,7 +72,8 @@ func (r *Reservations) recordUnpaid(rec *reservation, a *limiter.Ask, from sourc
 	r.voidDuplicates(rec)
 }
 
-// isUnpaid reports whether a take or a charge was created by recordUnpaid, and has been neither paid nor voided since.
+// isUnpaid reports whether a take or a charge was created by recordUnpaid, and has been neither
+// paid nor voided since.
 func (rec *reservation) isUnpaid() bool {
 	if rec.Request != reservations.Take && rec.Request != reservations.Charge {
 		return false
@@ -74,9 +81,10 @@ func (rec *reservation) isUnpaid() bool {
 	return rec.stamp() == 0 && rec.Net() == 0 && !rec.isLink() && !rec.isFinal()
 }
 
-// adopt lets the leader take over an unpaid record. It voids the record and, unless an attempt of the same request already has a stamp, creates a copy with
-// leaderStamp. It returns that copy, or else the voided record. Without the stamp, an unpaid attempt that arrives later could outrank and void the one that
-// has been paid.
+// adopt lets the leader take over an unpaid record. It voids the record and, unless an attempt of
+// the same request already has a stamp, creates a copy with leaderStamp. It returns that copy, or
+// else the voided record. Without the stamp, an unpaid attempt that arrives later could outrank and
+// void the one that has been paid.
 func (r *Reservations) adopt(unpaid *reservation, now int64) *reservation {
 	hasCounted := slices.ContainsFunc(r.attempts(unpaid.ID), func(rec *reservation) bool { return rec.stamp() != 0 })
 	rec := unpaid

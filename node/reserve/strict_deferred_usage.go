@@ -9,11 +9,12 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// This file lets responses and reads include usage that the leader of strict limits has yet to charge. Package decision calls these methods through
-// private.StateOf.
+// This file lets responses and reads include usage that the leader of strict limits has yet to
+// charge. Package decision calls these methods through private.StateOf.
 
-// IsUnpaid reports whether an operation with an idempotency key has left a record whose usage the leader has yet to charge to a strict bucket.
-// A void record counts as one, because this node does not know yet what became of the attempt that has replaced it.
+// IsUnpaid reports whether an operation with an idempotency key has left a record whose usage the
+// leader has yet to charge to a strict bucket. A void record counts as one, because this node does
+// not know yet what became of the attempt that has replaced it.
 func (s state) IsUnpaid(op *limiter.Operation) bool {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
@@ -25,7 +26,8 @@ func (s state) IsUnpaid(op *limiter.Operation) bool {
 	return false
 }
 
-// LookWithUnpaid reads a bucket as if the leader had already charged the usage in this node's records. Refunds show only once they are committed.
+// LookWithUnpaid reads a bucket as if the leader had already charged the usage in this node's
+// records. Refunds show only once they are committed.
 func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 	r := s.r
 	payers := r.limitsOwing(l, key)
@@ -52,8 +54,8 @@ func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 	return b
 }
 
-// KeysOnlyInRecords returns the keys for which LookWithUnpaid may find usage of l, although they have no bucket in its window.
-// A key can appear more than once.
+// KeysOnlyInRecords returns the keys for which LookWithUnpaid may find usage of l, although they
+// have no bucket in its window. A key can appear more than once.
 func (s state) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
 	r := s.r
 	isTarget := func(next *limiter.Limit) bool { return next.Name == l.Name }
@@ -70,7 +72,8 @@ func (s state) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
 	})
 }
 
-// limitsOwing returns the limits whose records for a key may hold unpaid usage of l: l itself, and the quotas before it in a chain.
+// limitsOwing returns the limits whose records for a key may hold unpaid usage of l: l itself, and
+// the quotas before it in a chain.
 func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter.Limit) {
 	if r.shares.held(l.Name, key) > 0 && r.leadsToStrict(l.Name) {
 		all = append(all, l)
@@ -90,8 +93,9 @@ func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter
 	return all
 }
 
-// unpaidUsage returns the usage in a limit's records that the leader has yet to charge: the tokens for the limit's own bucket, and those that have
-// yet to be divided along its spending chain. Caller holds mu.
+// unpaidUsage returns the usage in a limit's records that the leader has yet to charge: the tokens
+// for the limit's own bucket, and those that have yet to be divided along its spending chain.
+// Caller holds mu.
 func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided int64) {
 	in := scopeOf(l, key, r.Takes.ResetAt(l, key))
 	for rec := range r.unsettled(l.Name, key) {
@@ -108,7 +112,8 @@ func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided
 	return own, undivided
 }
 
-// shareOf returns how many of the given tokens l would pay if they were charged to the spending chain that starts at the second limit.
+// shareOf returns how many of the given tokens l would pay if they were charged to the spending
+// chain that starts at the second limit.
 func (r *Reservations) shareOf(l, first *limiter.Limit, key string, tokens int64) int64 {
 	if tokens == 0 || !l.IsPresent() {
 		return 0

@@ -13,7 +13,8 @@ import (
 
 func init() { private.StateOf = func(r any) private.State { return state{r.(*Reservations)} } }
 
-// state implements private.State, through which the log of strict limits reads and changes a node's records and buckets.
+// state implements private.State, through which the log of strict limits reads and changes a node's
+// records and buckets.
 type state struct{ r *Reservations }
 
 func (s state) Apply(e private.Effects, made time.Time, spread bool) error {
@@ -39,8 +40,8 @@ func (s state) Owed(most int) (parts []Part) {
 	return parts
 }
 
-// merge merges buckets and records under one lock, and returns the IDs of the records. It returns an error if the records are malformed, or if a
-// bucket could not be stored.
+// merge merges buckets and records under one lock, and returns the IDs of the records. It returns
+// an error if the records are malformed, or if a bucket could not be stored.
 func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (parts []Part, err error) {
 	buckets := store.Committed{Batch: e.Buckets, Made: made, Spread: from.spreads}
 	if len(e.Records) == 0 {
@@ -66,14 +67,14 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 // Strict gives package node/internal/strict access to the records. It is for use within this module.
 type Strict struct{ R *Reservations }
 
-// Merge merges the result of Pack under one lock, and returns the IDs of the records in it. It returns an error if anything that belongs to a strict
-// limit could not be stored.
+// Merge merges the result of Pack under one lock, and returns the IDs of the records in it. It
+// returns an error if anything that belongs to a strict limit could not be stored.
 func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{isLogged: true})
 }
 
-// Pack encodes the buckets of the given asks and the records with the given IDs as one consistent snapshot. It includes the rest of their spending
-// chains, and the bucket of each record.
+// Pack encodes the buckets of the given asks and the records with the given IDs as one consistent
+// snapshot. It includes the rest of their spending chains, and the bucket of each record.
 func (s Strict) Pack(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
 	r := s.R
 	r.mu.Lock()

@@ -10,16 +10,19 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A surplus is the amount by which credits exceed a quota's usage. After a credit with an idempotency key, the quota keeps its surplus, because the
-// surplus may come from a duplicate attempt that is about to be undone. But different requests can also give back the same tokens, such as two resets
-// on two nodes, or a reset and a refund. Nothing undoes those, so their surplus must be discarded before it pays for new takes.
+// A surplus is the amount by which credits exceed a quota's usage. After a credit with an
+// idempotency key, the quota keeps its surplus, because the surplus may come from a duplicate
+// attempt that is about to be undone. But different requests can also give back the same tokens,
+// such as two resets on two nodes, or a reset and a refund. Nothing undoes those, so their surplus
+// must be discarded before it pays for new takes.
 
 const (
-	// watchSeconds is how long a bucket is checked for a surplus after a record gives tokens back to it. One check is not enough, because gossip can
-	// deliver the record before the change to the bucket.
+	// watchSeconds is how long a bucket is checked for a surplus after a record gives tokens back
+	// to it. One check is not enough, because gossip can deliver the record before the change to
+	// the bucket.
 	watchSeconds = 120
-	// doubtSeconds is how long a surplus that no known record accounts for is kept before it is discarded. Gossip can deliver a peer's change to the bucket
-	// before the record that explains it.
+	// doubtSeconds is how long a surplus that no known record accounts for is kept before it is
+	// discarded. Gossip can deliver a peer's change to the bucket before the record that explains it.
 	doubtSeconds = 3
 	// watchedAtOnce is the number of watched buckets that are checked under one lock.
 	watchedAtOnce = 16
@@ -31,7 +34,8 @@ type watch struct {
 	surplusSince int64 // 0 if the last check found no unexplained surplus
 }
 
-// watchSurplus starts or extends the watch on a bucket to which a record gives tokens back. Caller holds mu.
+// watchSurplus starts or extends the watch on a bucket to which a record gives tokens back. Caller
+// holds mu.
 func (r *Reservations) watchSurplus(name bucketName) {
 	if r.watched == nil {
 		r.watched = map[bucketName]watch{}
@@ -66,8 +70,8 @@ func (r *Reservations) checkWatched(now int64) {
 	}
 }
 
-// checkSurplus makes a bucket discard its surplus if the usage would stay negative after all pending changes. It reports whether the bucket has to be
-// checked again. Caller holds mu.
+// checkSurplus makes a bucket discard its surplus if the usage would stay negative after all
+// pending changes. It reports whether the bucket has to be checked again. Caller holds mu.
 func (r *Reservations) checkSurplus(name bucketName) bool {
 	l := r.Takes.Find(name.limit)
 	isKept, unexplained := r.readSurplus(l, name)
@@ -77,7 +81,8 @@ func (r *Reservations) checkSurplus(name bucketName) bool {
 	return isKept
 }
 
-// checkPastSurplus is checkSurplus for the previous window. No take will discard the surplus there, and it would cancel a late settlement.
+// checkPastSurplus is checkSurplus for the previous window. No take will discard the surplus there,
+// and it would cancel a late settlement.
 func (r *Reservations) checkPastSurplus(previous *limiter.Limit, name bucketName) {
 	if _, unexplained := r.readSurplus(previous, name); !unexplained {
 		return
@@ -89,8 +94,9 @@ func (r *Reservations) checkPastSurplus(previous *limiter.Limit, name bucketName
 	}
 }
 
-// readSurplus inspects a bucket of l. isKept reports whether the bucket currently keeps any surplus instead of discarding it. unexplained reports whether its
-// usage would still be negative after the pending changes of its records were applied.
+// readSurplus inspects a bucket of l. isKept reports whether the bucket currently keeps any surplus
+// instead of discarding it. unexplained reports whether its usage would still be negative after the
+// pending changes of its records were applied.
 func (r *Reservations) readSurplus(l *limiter.Limit, name bucketName) (isKept, unexplained bool) {
 	if l == nil || l.Window == crdt.NoWindow {
 		return false, false

@@ -1,5 +1,5 @@
-// Package timeofday provides the time of day that the nodes agree on: the median of the wall clocks of all reachable nodes. A single wrong clock
-// therefore does not shift midnight for any node.
+// Package timeofday provides the time of day that the nodes agree on: the median of the wall clocks
+// of all reachable nodes. A single wrong clock therefore does not shift midnight for any node.
 package timeofday
 
 import (
@@ -19,7 +19,8 @@ type Config struct {
 	Lease  time.Duration
 }
 
-// Clock is this node's estimate of the agreed time. Tick updates it, and must be called from a single goroutine.
+// Clock is this node's estimate of the agreed time. Tick updates it, and must be called from a
+// single goroutine.
 type Clock struct {
 	Config
 	known  atomic.Bool
@@ -37,8 +38,8 @@ type Clock struct {
 // lookEvery is how often a node recomputes the median of the clocks.
 const lookEvery = time.Second
 
-// Tick updates the clock, and returns the time and the number of corrections so far. When that number grows, earlier decisions that depended on the
-// time may be wrong.
+// Tick updates the clock, and returns the time and the number of corrections so far. When that
+// number grows, earlier decisions that depended on the time may be wrong.
 func (c *Clock) Tick() (now time.Time, corrections int) {
 	wall, local := c.Wall(), c.Refill.Local.Load()
 	own := wall.UnixNano() - local
@@ -70,9 +71,10 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 	return now, c.corrections
 }
 
-// middle returns how far the median clock is ahead of ours. With an even number of clocks, all nodes pick the earlier of the two in the middle. known
-// is false unless this node can see more than half of the clocks, so a node that is cut off keeps its previous offset. The clocks of non-voters do not
-// count.
+// middle returns how far the median clock is ahead of ours. With an even number of clocks, all
+// nodes pick the earlier of the two in the middle. known is false unless this node can see more
+// than half of the clocks, so a node that is cut off keeps its previous offset. The clocks of
+// non-voters do not count.
 func (c *Clock) middle() (_ time.Duration, known bool) {
 	v, a := c.View(), c.Refill.State.Load()
 	ahead := []time.Duration{0}
@@ -105,7 +107,8 @@ func (c *Clock) middle() (_ time.Duration, known bool) {
 	return ahead[(len(ahead)-1)/2], known
 }
 
-// Known reports whether the time is usable: the nodes agree on it, or this node has given up waiting for the others.
+// Known reports whether the time is usable: the nodes agree on it, or this node has given up
+// waiting for the others.
 func (c *Clock) Known() bool { return c.known.Load() }
 
 // Now returns the agreed time, as of the last Tick.
@@ -117,13 +120,14 @@ func (c *Clock) Now() time.Time {
 	return time.Unix(0, c.Refill.Local.Load()+offset)
 }
 
-// Precise returns the agreed time, and whether it is Known. Unlike Now, it reads the system clock, so it is also right if the process has been
-// paused since the last Tick.
+// Precise returns the agreed time, and whether it is Known. Unlike Now, it reads the system clock,
+// so it is also right if the process has been paused since the last Tick.
 func (c *Clock) Precise() (now time.Time, known bool) {
 	return c.Wall().Add(time.Duration(c.shift.Load())), c.Known()
 }
 
-// Until returns the duration until t, as of the last Tick. Denied takes call it, and it runs in a third of the time of Now followed by Sub.
+// Until returns the duration until t, as of the last Tick. Denied takes call it, and it runs in a
+// third of the time of Now followed by Sub.
 func (c *Clock) Until(t time.Time) time.Duration {
 	offset := c.offset.Load()
 	if offset == 0 {

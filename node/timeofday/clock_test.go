@@ -67,7 +67,8 @@ func TestTheClockInTheMiddleHolds(t *testing.T) {
 	}
 }
 
-// The clock of a node that reaches no peer is changed. The time is then unknown until the node reaches its peers, or for two leases.
+// The clock of a node that reaches no peer is changed. The time is then unknown until the node
+// reaches its peers, or for two leases.
 func TestAClockThatWasSet(t *testing.T) {
 	w := newWorld(0, 0)
 	w.pass(3 * time.Second)

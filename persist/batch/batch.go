@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// Split divides items, in order, into batches of at most count items and limit bytes. An item that is larger than limit gets a batch of its own.
+// Split divides items, in order, into batches of at most count items and limit bytes. An item that
+// is larger than limit gets a batch of its own.
 func Split[T any](items []T, size func(T) int, count, limit int) [][]T {
 	var batches [][]T
 	from, sum := 0, 0
@@ -26,11 +27,13 @@ func Split[T any](items []T, size func(T) int, count, limit int) [][]T {
 	return batches
 }
 
-// Call calls the function do for each batch, and combines the results into one error, as persist.Store specifies it. The function do returns either the
-// keys that failed, or an error for the whole batch. The map failed holds keys that have already failed, and may be nil.
+// Call calls the function do for each batch, and combines the results into one error, as
+// persist.Store specifies it. The function do returns either the keys that failed, or an error for
+// the whole batch. The map failed holds keys that have already failed, and may be nil.
 //
-// If a batch is Rejected, a single key may be the cause, so Call halves the batch and tries each half, up to splits times in total. After any other
-// error for a whole batch, the remaining batches are not tried.
+// If a batch is Rejected, a single key may be the cause, so Call halves the batch and tries each
+// half, up to splits times in total. After any other error for a whole batch, the remaining batches
+// are not tried.
 func Call(batches [][]persist.Entry, failed map[string]*persist.Error, splits int, do func([]persist.Entry) (map[string]*persist.Error, error)) error {
 	if failed == nil {
 		failed = map[string]*persist.Error{}
@@ -87,5 +90,6 @@ func Call(batches [][]persist.Entry, failed map[string]*persist.Error, splits in
 
 type stop struct{ error }
 
-// Stop wraps err so that Call stops and returns err unchanged. Use it for errors from the callback that was passed to Store.Get.
+// Stop wraps err so that Call stops and returns err unchanged. Use it for errors from the callback
+// that was passed to Store.Get.
 func Stop(err error) error { return &stop{err} }

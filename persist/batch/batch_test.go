@@ -34,7 +34,8 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// If a store rejects every batch, Call stops halving after the given number of splits, instead of trying each key alone.
+// If a store rejects every batch, Call stops halving after the given number of splits, instead of
+// trying each key alone.
 func TestARejectedBatchIsHalvedOnlySoOften(t *testing.T) {
 	calls := 0
 	err := Call([][]persist.Entry{{{Key: "a"}, {Key: "b"}, {Key: "c"}, {Key: "d"}}}, nil, 2, func([]persist.Entry) (map[string]*persist.Error, error) {

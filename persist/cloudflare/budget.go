@@ -14,12 +14,13 @@ import (
 	"github.com/openclaw/edge/persist/internal/cause"
 )
 
-// All nodes together make at most callBurst calls at once and callsPerSecond after that: 1,100 in five minutes. A twelfth of the 1,200
-// that Cloudflare allows is left to others who use the account.
+// All nodes together make at most callBurst calls at once and callsPerSecond after that: 1,100 in
+// five minutes. A twelfth of the 1,200 that Cloudflare allows is left to others who use the account.
 const (
 	callsPerSecond = 3
 	callBurst      = 200
-	// A node that starts without a budget file may wrongly believe that it is the only member, so at first it earns calls at a lower rate.
+	// A node that starts without a budget file may wrongly believe that it is the only member, so
+	// at first it earns calls at a lower rate.
 	freshPerSecond = 1
 	freshFor       = 30 * time.Second
 	membersEvery   = 100 * time.Millisecond // how often a waiting call rechecks the number of members
@@ -28,9 +29,10 @@ const (
 
 // budget is one node's share of the account's API calls.
 //
-// A restart does not give a node more calls. A process starts with the calls that its predecessor had left, or with none if that is unknown, and makes
-// no call before it knows how many nodes share the account. So even a node in a crash loop has earned each of its calls. Granting a few calls at each
-// start would be too generous: 20 calls every two seconds are three times the budget.
+// A restart does not give a node more calls. A process starts with the calls that its predecessor
+// had left, or with none if that is unknown, and makes no call before it knows how many nodes share
+// the account. So even a node in a crash loop has earned each of its calls. Granting a few calls at
+// each start would be too generous: 20 calls every two seconds are three times the budget.
 type budget struct {
 	members func() int    // returns the number of members, or 0 if it is not known yet
 	file    string        // path of the budget file, or "" for none; the type saved describes its content
@@ -48,8 +50,9 @@ type budget struct {
 //
 //	{"calls_left":12.5,"at_ms":1795341600000,"stopped":true}
 //
-// A node that was stopped is no longer a member. The other nodes take over its share, so its budget does not grow while it is away. The file is
-// written before each call. It is not synced, because a reboot takes long enough to earn back the unrecorded calls.
+// A node that was stopped is no longer a member. The other nodes take over its share, so its budget
+// does not grow while it is away. The file is written before each call. It is not synced, because a
+// reboot takes long enough to earn back the unrecorded calls.
 type saved struct {
 	Left    float64 `json:"calls_left"`
 	AtMS    int64   `json:"at_ms"` // Unix time
@@ -80,8 +83,9 @@ func newBudget(members func() int, file string) *budget {
 	return b
 }
 
-// save writes the budget file. It ignores errors, because the snapshots in the same directory then fail too, and that is logged. A hung disk must not
-// also block the snapshots to KV, so save stops waiting after saveWait.
+// save writes the budget file. It ignores errors, because the snapshots in the same directory then
+// fail too, and that is logged. A hung disk must not also block the snapshots to KV, so save stops
+// waiting after saveWait.
 func (b *budget) save(stopped bool) {
 	b.mu.Lock()
 	limiter := b.limiter
@@ -109,8 +113,9 @@ func (b *budget) save(stopped bool) {
 	}
 }
 
-// wait blocks until a call may be made. If that would be after the deadline of ctx, it immediately returns an error and the time at which to retry.
-// If ctx ends before the number of members is known, the error is cause.ErrNotJoined.
+// wait blocks until a call may be made. If that would be after the deadline of ctx, it immediately
+// returns an error and the time at which to retry. If ctx ends before the number of members is
+// known, the error is cause.ErrNotJoined.
 func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
 	for !b.knowsShare() {
 		select {
@@ -165,8 +170,8 @@ func (b *budget) take(now time.Time) (wait time.Duration) {
 	return time.Duration(math.Ceil(missing * float64(time.Second)))
 }
 
-// share adjusts the limiter to n members, and creates it on first use. A new rate.Limiter starts full, so share drains it at a time in the past,
-// chosen so that it has refilled to b.left by b.since.
+// share adjusts the limiter to n members, and creates it on first use. A new rate.Limiter starts
+// full, so share drains it at a time in the past, chosen so that it has refilled to b.left by b.since.
 func (b *budget) share(n int, now time.Time) {
 	limit, burst := rate.Limit(callsPerSecond)/rate.Limit(n), max(1, callBurst/n)
 	if now.Before(b.fresh) {

@@ -32,8 +32,8 @@ func greedy(t *testing.T, ctx context.Context, c *Store) {
 	}
 }
 
-// Members make as many calls as they can, and restart in various ways. No five-minute window may exceed Cloudflare's limit, including retries, with or
-// without budget files.
+// Members make as many calls as they can, and restart in various ways. No five-minute window may
+// exceed Cloudflare's limit, including retries, with or without budget files.
 func TestNoRestartMakesACallMore(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)
@@ -54,7 +54,8 @@ func TestNoRestartMakesACallMore(t *testing.T) {
 	}
 }
 
-// restartStory describes how the members of a cluster restart while they make as many calls as they can.
+// restartStory describes how the members of a cluster restart while they make as many calls as they
+// can.
 type restartStory struct {
 	name   string
 	lives  [2]time.Duration // lifetime of each process of the first member, and of the other members
@@ -151,8 +152,9 @@ func spends(t *testing.T, b *budget, d time.Duration) (n int) {
 	}
 }
 
-// A process without a budget file starts with no calls, and waits until it knows the number of members. It then gets its share, including for the time
-// that it waited. It gets the full rate of a lone node only after freshFor.
+// A process without a budget file starts with no calls, and waits until it knows the number of
+// members. It then gets its share, including for the time that it waited. It gets the full rate of
+// a lone node only after freshFor.
 func TestAStartWaitsForItsCalls(t *testing.T) {
 	for _, c := range []struct {
 		members, known int // number of members, and seconds until that number is known
@@ -181,7 +183,8 @@ func TestAStartWaitsForItsCalls(t *testing.T) {
 	}
 }
 
-// A new process inherits the calls that its predecessor had left, plus those earned since, but none that were spent.
+// A new process inherits the calls that its predecessor had left, plus those earned since, but none
+// that were spent.
 func TestALedgerRemembers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "calls")
 	start := func() *budget { return newBudget(func() int { return 2 }, file) }
@@ -235,7 +238,8 @@ func TestALedgerRemembers(t *testing.T) {
 	}
 }
 
-// If the budget cannot allow a call before its deadline, the call fails immediately and says when to retry.
+// If the budget cannot allow a call before its deadline, the call fails immediately and says when
+// to retry.
 func TestABudgetUsedUpSaysWhenToCome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{})

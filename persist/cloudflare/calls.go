@@ -53,8 +53,8 @@ func jsonSize(e persist.Entry) int {
 	return base64.StdEncoding.EncodedLen(e.Size) + 6*len(e.Key) + pairBytes
 }
 
-// Put stores values in as few requests as their size allows. If it gets no answer, the values may be stored later, even over newer ones
-// that were acknowledged meanwhile.
+// Put stores values in as few requests as their size allows. If it gets no answer, the values may
+// be stored later, even over newer ones that were acknowledged meanwhile.
 func (s *Store) Put(ctx context.Context, values []persist.Value) error {
 	byKey, failed := make(map[string]persist.Value, len(values)), map[string]*persist.Error{}
 	var keys []persist.Entry
@@ -106,8 +106,8 @@ func names(keys []persist.Entry) []string {
 	return names
 }
 
-// write performs a bulk put or delete, and returns the keys for which it failed. If the response does not say how many keys succeeded, all of them count as
-// successful.
+// write performs a bulk put or delete, and returns the keys for which it failed. If the response
+// does not say how many keys succeeded, all of them count as successful.
 func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map[string]*persist.Error, error) {
 	var result struct {
 		Count        *int     `json:"successful_key_count"`
@@ -133,14 +133,15 @@ func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map
 	return unsuccessful, nil
 }
 
-// found is a value in the response to a bulk get. A missing key is null, is omitted, or has a null value.
+// found is a value in the response to a bulk get. A missing key is null, is omitted, or has a null
+// value.
 type found struct {
 	Value    []byte          `json:"value"` // JSON decodes its base64
 	Metadata json.RawMessage `json:"metadata"`
 }
 
-// UnmarshalJSON also accepts a bare value without metadata, as other servers send it. A value that is not valid base64 is kept as it is, because the
-// caller verifies a checksum of its own.
+// UnmarshalJSON also accepts a bare value without metadata, as other servers send it. A value that
+// is not valid base64 is kept as it is, because the caller verifies a checksum of its own.
 func (f *found) UnmarshalJSON(b []byte) error {
 	type usual found
 	if json.Unmarshal(b, (*usual)(f)) == nil {
@@ -217,7 +218,8 @@ func (s *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	})
 }
 
-// List returns the keys that start with prefix. It follows the cursor through all pages, since even an empty page may have a successor.
+// List returns the keys that start with prefix. It follows the cursor through all pages, since even
+// an empty page may have a successor.
 func (s *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error) {
 	var params kv.NamespaceKeyListParams
 	params.AccountID.Value, params.AccountID.Present = s.account, true

@@ -1,10 +1,12 @@
 // Package cloudflare stores values in a namespace of Cloudflare Workers KV, through its REST API.
 //
-// A value is stored as base64 text, as KV reads only text in bulk. Its version and size are in the metadata, where a listing shows
-// them: {"v":"17","n":1234}. KV does not compare versions: the last write wins, and a delete removes whatever is there.
+// A value is stored as base64 text, as KV reads only text in bulk. Its version and size are in the
+// metadata, where a listing shows them: {"v":"17","n":1234}. KV does not compare versions: the last
+// write wins, and a delete removes whatever is there.
 //
-// Cloudflare blocks an account that makes more than 1,200 calls in five minutes. So the nodes share a budget of calls, and a call waits
-// until the budget allows it. A Put is one call for 10,000 values, a Get for 100, a List for 1,000 keys.
+// Cloudflare blocks an account that makes more than 1,200 calls in five minutes. So the nodes share
+// a budget of calls, and a call waits until the budget allows it. A Put is one call for 10,000
+// values, a Get for 100, a List for 1,000 keys.
 package cloudflare
 
 import (
@@ -29,15 +31,17 @@ type Config struct {
 	Token       string       // API token with the permission "Workers KV Storage: Edit" on the account
 	BaseURL     string       // the part of the URL before /accounts/…; empty for Cloudflare's API
 	HTTPClient  *http.Client // if nil, the store creates a client; redirects are never followed
-	// Members returns how many nodes share the account's calls. It is called before every request, so it has to be fast. 0 means that it
-	// is not known yet, and calls wait. A number that is too low gets all nodes blocked. nil: 1.
+	// Members returns how many nodes share the account's calls. It is called before every request,
+	// so it has to be fast. 0 means that it is not known yet, and calls wait. A number that is too
+	// low gets all nodes blocked. nil: 1.
 	Members func() int
-	// CallsFile is a file that preserves this node's remaining calls across restarts. If it is "", the node starts with no calls, and earns one every
-	// 0.3 s times Members.
+	// CallsFile is a file that preserves this node's remaining calls across restarts. If it is "",
+	// the node starts with no calls, and earns one every 0.3 s times Members.
 	CallsFile string
 }
 
-// Store is a persist.Store for one KV namespace. It does not remember failures, so after an error the caller must wait until persist.Error.Until.
+// Store is a persist.Store for one KV namespace. It does not remember failures, so after an error
+// the caller must wait until persist.Error.Until.
 type Store struct {
 	api       *kv.NamespaceService
 	account   string
@@ -49,11 +53,13 @@ type Store struct {
 
 const (
 	defaultURL = "https://api.cloudflare.com/client/v4"
-	// lag is how long a write takes to become visible everywhere. Cloudflare documents 60 s "or more", so a quarter is added as a margin.
+	// lag is how long a write takes to become visible everywhere. Cloudflare documents 60 s "or
+	// more", so a quarter is added as a margin.
 	lag = 75 * time.Second
 )
 
-// New validates cfg and returns a Store, without calling the API. An error is a *persist.Error of kind Misconfigured or Denied.
+// New validates cfg and returns a Store, without calling the API. An error is a *persist.Error of
+// kind Misconfigured or Denied.
 func New(cfg Config) (*Store, error) {
 	if problem := cfg.problem(); problem != "" {
 		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Misconfigured, Err: errors.New(problem)}
@@ -102,8 +108,8 @@ func (cfg Config) problem() string {
 	return ""
 }
 
-// newTransport makes a transport that opens a connection for each request. When a connection that was used before breaks, net/http
-// repeats a GET by itself, and the budget would not count that.
+// newTransport makes a transport that opens a connection for each request. When a connection that
+// was used before breaks, net/http repeats a GET by itself, and the budget would not count that.
 func newTransport() *http.Transport {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/kv"
 )
 
-// faults lists the ways in which a server can fail, with the error and the number of requests that each must cause.
+// faults lists the ways in which a server can fail, with the error and the number of requests that
+// each must cause.
 var faults = []struct {
 	name  string
 	fault kv.Fault
@@ -56,8 +57,9 @@ var faults = []struct {
 	{"down", kv.Fault{Kind: kv.Down}, persist.Failed, 3, 0, "cannot connect"},
 }
 
-// Each fault causes the same kind of error in every operation. A write that may have been applied is Unknown and is not retried, because a retry could
-// undo a later write. Redirects are not followed, because a put would become a get.
+// Each fault causes the same kind of error in every operation. A write that may have been applied
+// is Unknown and is not retried, because a retry could undo a later write. Redirects are not
+// followed, because a put would become a get.
 func TestEveryFaultHasItsMeaning(t *testing.T) {
 	for op, call := range map[string]func(*Store) error{
 		"put":    func(c *Store) error { return c.Put(context.Background(), values(3, 10)) },
@@ -94,7 +96,8 @@ func TestEveryFaultHasItsMeaning(t *testing.T) {
 	}
 }
 
-// checkUntil checks that e.Until equals began.Add(until). If the parameter until is 0 it expects the zero time.
+// checkUntil checks that e.Until equals began.Add(until). If the parameter until is 0 it expects
+// the zero time.
 func checkUntil(t *testing.T, e *persist.Error, began time.Time, until time.Duration) {
 	t.Helper()
 	want := began.Add(until)
@@ -103,7 +106,8 @@ func checkUntil(t *testing.T, e *persist.Error, began time.Time, until time.Dura
 	}
 }
 
-// If a bulk put fails for some keys, the Partial error lists exactly those keys, and the others are stored.
+// If a bulk put fails for some keys, the Partial error lists exactly those keys, and the others are
+// stored.
 func TestAPartialBulkNamesItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{Seed: 3})

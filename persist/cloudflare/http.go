@@ -39,9 +39,10 @@ type request struct {
 
 func (r *request) writes() bool { return r.op == "put" || r.op == "delete" }
 
-// call makes a request, and returns the cursor for the next page of a listing. A read is retried after a transient failure. A write is not, because
-// the caller has a fallback store for what KV does not accept. Also, a write that got no response may still be applied later, over a newer value, and
-// a successful retry would hide that risk.
+// call makes a request, and returns the cursor for the next page of a listing. A read is retried
+// after a transient failure. A write is not, because the caller has a fallback store for what KV
+// does not accept. Also, a write that got no response may still be applied later, over a newer
+// value, and a successful retry would hide that risk.
 func (s *Store) call(ctx context.Context, r request) (cursor string, err *persist.Error) {
 	for try, pause := 1, firstPause; ; try, pause = try+1, 3*pause {
 		if until, err := s.budget.wait(ctx); err != nil {
@@ -68,7 +69,8 @@ func (s *Store) send(ctx context.Context, r request) (cursor string, _ *persist.
 	limit := timeout + time.Duration((len(r.body)+r.expected)>>20)*time.Second
 	timed, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	// Cloudflare's library sends the request, but the response is decoded here. The library's types lose keys, and treat an HTML page as a success.
+	// Cloudflare's library sends the request, but the response is decoded here. The library's types
+	// lose keys, and treat an HTML page as a success.
 	var res *http.Response
 	options := []option.RequestOption{option.WithResponseBodyInto(&res), option.WithMiddleware(shortErrors)}
 	if len(r.body) > 0 {
@@ -95,7 +97,8 @@ func (s *Store) send(ctx context.Context, r request) (cursor string, _ *persist.
 	return "", s.fail(r.op, kind, err), short
 }
 
-// shortErrors is middleware that limits the body of an error response to maxErrorBytes, so that the library cannot read an endless error page.
+// shortErrors is middleware that limits the body of an error response to maxErrorBytes, so that the
+// library cannot read an endless error page.
 func shortErrors(req *http.Request, next option.MiddlewareNext) (*http.Response, error) {
 	res, err := next(req)
 	if err == nil && res.StatusCode >= 400 {
@@ -107,8 +110,8 @@ func shortErrors(req *http.Request, next option.MiddlewareNext) (*http.Response,
 	return res, err
 }
 
-// noAnswer classifies the error of a request that got no response, or an incomplete one. The result named short is true if the failure is probably
-// transient.
+// noAnswer classifies the error of a request that got no response, or an incomplete one. The result
+// named short is true if the failure is probably transient.
 func noAnswer(err error, limit time.Duration) (kind persist.Kind, _ error, short bool) {
 	var (
 		at      *url.Error // unwrapped below, because its message includes the URL, which may be long

@@ -22,7 +22,8 @@ type answer struct {
 	Info    json.RawMessage `json:"result_info"`
 }
 
-// Codes of Cloudflare's errors. 7000 and 7003 mean that there is no such route, or no such object in it.
+// Codes of Cloudflare's errors. 7000 and 7003 mean that there is no such route, or no such object
+// in it.
 var (
 	deniedCodes        = []int{1000, 6003, 9103, 9106, 9109, 10000, 10023}
 	misconfiguredCodes = []int{7000, 7003, 10006, 10010, 10012, 10013, 10042}
@@ -43,7 +44,8 @@ const (
 	checkIDs   = "check account_id, namespace_id and base_url"
 )
 
-// read decodes the response to a request. The result named short is true if a failure is probably transient.
+// read decodes the response to a request. The result named short is true if a failure is probably
+// transient.
 func (s *Store) read(r request, res *http.Response, body []byte) (cursor string, _ *persist.Error, short bool) {
 	a, tooLarge := answer{Result: r.result}, len(body) > maxAnswerBytes
 	err := error(nil)
@@ -64,8 +66,8 @@ func (s *Store) read(r request, res *http.Response, body []byte) (cursor string,
 	return a.cursor(), nil, false
 }
 
-// failure classifies an error response by its HTTP status and Cloudflare's error codes. The result named short is true if the failure is probably
-// transient.
+// failure classifies an error response by its HTTP status and Cloudflare's error codes. The result
+// named short is true if the failure is probably transient.
 //
 //	10048                      Throttled without a pause, because a paid plan lifts the quota at once
 //	429 + 10022                Throttled for a second
@@ -134,7 +136,8 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	return e, short
 }
 
-// failures returns the error codes in a response, and the first error message, truncated and without control characters.
+// failures returns the error codes in a response, and the first error message, truncated and
+// without control characters.
 func (a *answer) failures() (codes []int, message string) {
 	var list []struct {
 		Code    json.Number `json:"code"`
@@ -169,7 +172,8 @@ func printable(text string, limit int) string {
 	return text
 }
 
-// cursor returns the cursor for the next page of a listing. Cloudflare's documentation names two different fields for it.
+// cursor returns the cursor for the next page of a listing. Cloudflare's documentation names two
+// different fields for it.
 func (a *answer) cursor() string {
 	var info struct {
 		Cursor  string `json:"cursor"`
@@ -184,7 +188,8 @@ func (a *answer) cursor() string {
 	return info.Cursor
 }
 
-// parseRetryAfter parses a Retry-After header, which holds seconds or a date. If the header is missing or invalid, it returns defaultRetryAfter and false.
+// parseRetryAfter parses a Retry-After header, which holds seconds or a date. If the header is
+// missing or invalid, it returns defaultRetryAfter and false.
 func parseRetryAfter(header string, now time.Time) (wait time.Duration, named bool) {
 	header = strings.TrimSpace(header)
 	if seconds, err := strconv.ParseFloat(header, 64); err == nil && seconds >= 0 {

@@ -11,22 +11,24 @@ import (
 	"syscall"
 )
 
-// Unfinished is the suffix of a file that is still being written. A process that is killed during the write leaves that file behind.
+// Unfinished is the suffix of a file that is still being written. A process that is killed during
+// the write leaves that file behind.
 const Unfinished = ".new"
 
-// Write replaces a file by one with this content. A reader finds all of the old content, or all of the new one. If Write fails, the old file
-// stays.
+// Write replaces a file by one with this content. A reader finds all of the old content, or all of
+// the new one. If Write fails, the old file stays.
 func Write(path string, content []byte, mode fs.FileMode) error {
 	return replace(path, content, mode, nil)
 }
 
-// WriteSynced is Write for a file that has to survive a power cut: it syncs the file and its directory. If only the latter fails, readers find
-// the new content, but a power cut may undo it.
+// WriteSynced is Write for a file that has to survive a power cut: it syncs the file and its
+// directory. If only the latter fails, readers find the new content, but a power cut may undo it.
 func WriteSynced(path string, content []byte, mode fs.FileMode) error {
 	return replace(path, content, mode, (*os.File).Sync)
 }
 
-// replace writes content to a temporary file and renames it to path. Unless sync is nil, it calls sync on the file and on its directory.
+// replace writes content to a temporary file and renames it to path. Unless sync is nil, it calls
+// sync on the file and on its directory.
 func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
 	f, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
 	if err != nil {
@@ -66,7 +68,8 @@ func syncDir(dir string, sync func(*os.File) error) error {
 	return err
 }
 
-// MakeDir creates a private directory in the data directory if it is missing, and syncs its name. It also recreates a deleted data directory.
+// MakeDir creates a private directory in the data directory if it is missing, and syncs its name.
+// It also recreates a deleted data directory.
 func MakeDir(dir string) error { return makeDir(dir, (*os.File).Sync) }
 
 func makeDir(dir string, sync func(*os.File) error) error {
@@ -87,7 +90,8 @@ func makeDir(dir string, sync func(*os.File) error) error {
 	return err
 }
 
-// Read returns the content of a file. It reads at most limit+1 bytes, so the caller can detect a file that exceeds limit.
+// Read returns the content of a file. It reads at most limit+1 bytes, so the caller can detect a
+// file that exceeds limit.
 func Read(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

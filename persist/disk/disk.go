@@ -21,10 +21,12 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// Store keeps one file for each key, in a directory that no other process uses. Files are replaced atomically, and Put returns only after they are
-// synced. So after any crash, a file holds either its old value or its new one.
+// Store keeps one file for each key, in a directory that no other process uses. Files are replaced
+// atomically, and Put returns only after they are synced. So after any crash, a file holds either
+// its old value or its new one.
 //
-// A file of an unknown format may be a later version's. It is never deleted, and never overwritten, as each process has keys of its own.
+// A file of an unknown format may be a later version's. It is never deleted, and never overwritten,
+// as each process has keys of its own.
 type Store struct {
 	name, dir string
 	writing   sync.Mutex // held by Put and Delete, which compare versions before they change a file
@@ -41,7 +43,8 @@ const (
 	parallel = 8        // files written concurrently; the system batches their syncs, and more would not be faster
 )
 
-// Open returns a Store for dir, and creates the directory if necessary. name is what the Name method returns.
+// Open returns a Store for dir, and creates the directory if necessary. name is what the Name
+// method returns.
 func Open(name, dir string) (*Store, error) {
 	d := &Store{name: name, dir: dir}
 	if err := datafile.MakeDir(dir); err != nil {
@@ -99,9 +102,10 @@ func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 	return nil
 }
 
-// Get calls the function each for every key that exists. If a file is damaged or has an unknown format, its whole content is passed as the value, because
-// the caller verifies a checksum of its own. If a file cannot be read at all, Get reads the others first and then returns that error. The callback may call
-// the store.
+// Get calls the function each for every key that exists. If a file is damaged or has an unknown
+// format, its whole content is passed as the value, because the caller verifies a checksum of its
+// own. If a file cannot be read at all, Get reads the others first and then returns that error. The
+// callback may call the store.
 func (d *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	var unread error
 	for _, k := range keys {
@@ -154,8 +158,8 @@ func (d *Store) Look(ctx context.Context, keys []string) (found []persist.Entry,
 	return slices.DeleteFunc(found, func(e persist.Entry) bool { return e.Version == 0 }), nil // omit truncated or unreadable files
 }
 
-// find appends the entry for key to the slice found, if the key's file exists. An unreadable file is listed with version 0 instead of failing the whole
-// listing. Get reports its error later.
+// find appends the entry for key to the slice found, if the key's file exists. An unreadable file
+// is listed with version 0 instead of failing the whole listing. Get reports its error later.
 func (d *Store) find(found []persist.Entry, key string) []persist.Entry {
 	version, size, err := readHead(d.path(key))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -164,8 +168,8 @@ func (d *Store) find(found []persist.Entry, key string) []persist.Entry {
 	return append(found, persist.Entry{Key: key, Version: version, Size: size})
 }
 
-// Delete removes each key whose version matches, or is given as 0. It does not sync the directory: a file that reappears after a power cut will be
-// found and deleted again.
+// Delete removes each key whose version matches, or is given as 0. It does not sync the directory:
+// a file that reappears after a power cut will be found and deleted again.
 func (d *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()

@@ -99,7 +99,8 @@ func TestADirectoryThatCannotBeUsedSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// Damage to one file affects only that file. Its content is returned unchanged, and the file is kept, because a later version may have written it.
+// Damage to one file affects only that file. Its content is returned unchanged, and the file is
+// kept, because a later version may have written it.
 func TestAFileOfAnotherLayoutIsHandedOnAndStays(t *testing.T) {
 	for what, damage := range map[string]func(b []byte) []byte{
 		"cut off":         func(b []byte) []byte { return b[:len(b)/2] },
@@ -132,7 +133,8 @@ func TestAFileOfAnotherLayoutIsHandedOnAndStays(t *testing.T) {
 	}
 }
 
-// checkDamagedFileIsReturned checks that all five keys are listed, and that reading the key a:3 returns exactly the damaged bytes in the parameter bad.
+// checkDamagedFileIsReturned checks that all five keys are listed, and that reading the key a:3
+// returns exactly the damaged bytes in the parameter bad.
 func checkDamagedFileIsReturned(t *testing.T, d *Store, bad []byte) {
 	t.Helper()
 	entries, err := d.List(t.Context(), "a:")
@@ -188,7 +190,8 @@ func TestOneUnreadableFileHidesNoOther(t *testing.T) {
 	}
 }
 
-// Put must fail if it cannot sync the file, because a power cut could lose a value that is written but not synced.
+// Put must fail if it cannot sync the file, because a power cut could lose a value that is written
+// but not synced.
 func TestAValueThatCannotBeSyncedIsNotStored(t *testing.T) {
 	d := openDisk(t, t.TempDir())
 	if err := os.Symlink("/dev/null", d.path("a")+datafile.Unfinished); err != nil { // accepts all writes, but cannot be synced

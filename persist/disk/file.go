@@ -33,7 +33,8 @@ func writeFile(path string, v persist.Value) error {
 	return datafile.WriteSynced(path, b, 0o600)
 }
 
-// readFile returns the version and the value in a file. If the file is damaged or has another format, the value is the whole content.
+// readFile returns the version and the value in a file. If the file is damaged or has another
+// format, the value is the whole content.
 func readFile(path string) (version uint64, value []byte, err error) {
 	b, err := datafile.Read(path, maxFile)
 	if err != nil {

@@ -22,7 +22,8 @@ const (
 	batchKeys  = 500
 	maxKeys    = 1 << 20 // most keys in a listing; that many take about 100 MB
 
-	// slowReads is how many times its size a value counts after a Get has failed. That gives a narrow link smaller pipelines, and more time for each byte.
+	// slowReads is how many times its size a value counts after a Get has failed. That gives a
+	// narrow link smaller pipelines, and more time for each byte.
 	slowReads = 8
 )
 
@@ -49,7 +50,8 @@ func parseVersion(text string) (v uint64, ok bool) {
 	return v, err == nil && len(text) == 20
 }
 
-// Put stores the values in pipelines of up to batchBytes. It stops after a pipeline that fails as a whole.
+// Put stores the values in pipelines of up to batchBytes. It stops after a pipeline that fails as a
+// whole.
 func (r *Store) Put(ctx context.Context, values []persist.Value) error {
 	var keys []persist.Entry
 	byKey, failed := make(map[string]persist.Value, len(values)), map[string]*persist.Error{}
@@ -68,7 +70,8 @@ func (r *Store) Put(ctx context.Context, values []persist.Value) error {
 	}, nil)
 }
 
-// Delete removes each key whose version matches, or is given as 0. The comparison and the deletion are atomic.
+// Delete removes each key whose version matches, or is given as 0. The comparison and the deletion
+// are atomic.
 func (r *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	small := slices.Clone(keys)
 	for i := range small {
@@ -83,7 +86,8 @@ func (r *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	}, nil)
 }
 
-// Get reads the keys in pipelines of up to batchBytes, and calls the function each for every key that exists.
+// Get reads the keys in pipelines of up to batchBytes, and calls the function each for every key
+// that exists.
 func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	sized := slices.Clone(keys)
 	for i := range sized {
@@ -106,8 +110,8 @@ func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	return err
 }
 
-// List walks over all keys of the database, so it takes longer where other programs use it too. Keys that hold no value of ours are left
-// out. What was found before an error is returned with it.
+// List walks over all keys of the database, so it takes longer where other programs use it too.
+// Keys that hold no value of ours are left out. What was found before an error is returned with it.
 func (r *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error) {
 	keys, scanErr := r.scan(ctx, prefix)
 	found, err := r.Look(ctx, keys)
@@ -146,7 +150,8 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 	}
 	to, err := r.route(ctx, nil)
 	if c, ok := to.client.(*goredis.ClusterClient); err == nil && ok {
-		// ForEachMaster first reloads the map from Redis Cluster's hash slots to servers, so it visits the current masters.
+		// ForEachMaster first reloads the map from Redis Cluster's hash slots to servers, so it
+		// visits the current masters.
 		err = c.ForEachMaster(ctx, func(ctx context.Context, node *goredis.Client) error { return walk(ctx, node) })
 	} else if err == nil {
 		if err = walk(ctx, to.client); suggestsFailover(err) {
@@ -160,8 +165,9 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 
 var globEscape = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// each sends one command per key, in pipelines, and passes the replies to the callback read, if there is one. The Size of an entry must be the number of
-// bytes sent or expected, which determines the batches and their timeouts.
+// each sends one command per key, in pipelines, and passes the replies to the callback read, if
+// there is one. The Size of an entry must be the number of bytes sent or expected, which determines
+// the batches and their timeouts.
 func (r *Store) each(ctx context.Context, op string, keys []persist.Entry, failed map[string]*persist.Error,
 	command func(persist.Entry) []any, read func(key string, reply any) error) error {
 	size := func(e persist.Entry) int { return e.Size }
@@ -205,8 +211,8 @@ func (r *Store) withTimeout(ctx context.Context, size int) (context.Context, con
 	return context.WithTimeout(ctx, r.timeout+time.Duration(size)*time.Second/(1<<20))
 }
 
-// succeeded reports whether a command got a reply. Checking its error is not enough: if connecting failed because of a wrong password, commands have
-// neither a reply nor an error.
+// succeeded reports whether a command got a reply. Checking its error is not enough: if connecting
+// failed because of a wrong password, commands have neither a reply nor an error.
 func succeeded(cmd goredis.Cmder) bool {
 	return cmd.Err() == nil && cmd.(*goredis.Cmd).Val() != nil
 }

@@ -10,20 +10,22 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// Credentials holds what a URL cannot express. Each field is optional. The functions are called for each new connection, so they can return rotated
-// secrets.
+// Credentials holds what a URL cannot express. Each field is optional. The functions are called for
+// each new connection, so they can return rotated secrets.
 type Credentials struct {
 	RootCAs     *x509.CertPool                   // replaces the system's authorities
 	Certificate func() (*tls.Certificate, error) // for a server that requires a client certificate
 	Password    func() (string, error)           // for a URL without a password; with Sentinel, it applies to the sentinels and the master
 }
 
-// errCredentials is wrapped by the error of a connection whose certificate or password could not be read.
+// errCredentials is wrapped by the error of a connection whose certificate or password could not be
+// read.
 var errCredentials = errors.New("cannot read the credentials")
 
 // applyCredentials adds the credentials to the options of a URL. c may be nil.
 //
-// It is not a method, because the compiler would then generate wrappers for all types of go-redis in every package that uses a node's config.
+// It is not a method, because the compiler would then generate wrappers for all types of go-redis
+// in every package that uses a node's config.
 func applyCredentials(c *Credentials, o *goredis.UniversalOptions) error {
 	if c == nil {
 		return nil

@@ -106,8 +106,9 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	return persist.Unknown, "see the server's log"
 }
 
-// tried returns a hint about a TLS mismatch, which is a likely reason for a missing response. A server with TLS closes plaintext connections, and a
-// server without TLS keeps waiting for the end of a line.
+// tried returns a hint about a TLS mismatch, which is a likely reason for a missing response. A
+// server with TLS closes plaintext connections, and a server without TLS keeps waiting for the end
+// of a line.
 func tried(o *goredis.UniversalOptions) string {
 	if o.TLSConfig == nil {
 		return "; if the server requires TLS, use rediss://"

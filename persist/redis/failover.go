@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// slotMapTries is how many servers of a Redis Cluster can time out, one after the other, before loading the slot map is abandoned.
+// slotMapTries is how many servers of a Redis Cluster can time out, one after the other, before
+// loading the slot map is abandoned.
 const slotMapTries = 3
 
 // route is where the commands for some keys go.
@@ -20,8 +21,9 @@ type route struct {
 	masters []*goredis.Client // the master for each key; nil unless the server is a Redis Cluster
 }
 
-// pipeline sends one command for each key. If that fails and a master turns out to have been replaced, it sends the commands once more. The retry is
-// needed because a dead server sends no redirect, and this may be the last call of a node that is stopping.
+// pipeline sends one command for each key. If that fails and a master turns out to have been
+// replaced, it sends the commands once more. The retry is needed because a dead server sends no
+// redirect, and this may be the last call of a node that is stopping.
 func (r *Store) pipeline(ctx context.Context, keys []persist.Entry, command func(persist.Entry) []any) ([]goredis.Cmder, error) {
 	first, err := r.route(ctx, keys)
 	if err != nil {
@@ -84,13 +86,15 @@ func (r *Store) reroute(ctx context.Context, keys []persist.Entry, failed route)
 	}
 	within, cancel := context.WithTimeout(ctx, slotMapTries*r.timeout)
 	defer cancel()
-	// ForEachMaster reloads the slot map and waits for it, which ReloadState does not. If that fails, the map stays as it is.
+	// ForEachMaster reloads the slot map and waits for it, which ReloadState does not. If that
+	// fails, the map stays as it is.
 	_ = cluster.ForEachMaster(within, func(context.Context, *goredis.Client) error { return nil })
 	masters, err := r.clusterMasters(ctx, keys)
 	return route{r.client, masters}, err == nil && !slices.Equal(masters, failed.masters)
 }
 
-// clusterMasters returns the master of each key according to the slot map, which the first call loads. It returns nil without Redis Cluster.
+// clusterMasters returns the master of each key according to the slot map, which the first call
+// loads. It returns nil without Redis Cluster.
 func (r *Store) clusterMasters(ctx context.Context, keys []persist.Entry) (masters []*goredis.Client, err error) {
 	cluster, ok := r.client.(*goredis.ClusterClient)
 	if !ok {
@@ -109,10 +113,12 @@ func (r *Store) clusterMasters(ctx context.Context, keys []persist.Entry) (maste
 
 // clusterHook changes how go-redis loads the slot map from one server of a Redis Cluster.
 //
-// It limits each command's time. Otherwise a server that hangs would use up the time in which the others could be asked.
+// It limits each command's time. Otherwise a server that hangs would use up the time in which the
+// others could be asked.
 //
-// It also makes go-redis use CLUSTER SLOTS. With a map from CLUSTER SHARDS, ForEachMaster calls dead masters that have no slots left, and
-// MasterForKey keeps failing after a failed master was replaced. The ACL rules that we advise do not permit that command either.
+// It also makes go-redis use CLUSTER SLOTS. With a map from CLUSTER SHARDS, ForEachMaster calls
+// dead masters that have no slots left, and MasterForKey keeps failing after a failed master was
+// replaced. The ACL rules that we advise do not permit that command either.
 type clusterHook struct{ timeout time.Duration }
 
 func (h clusterHook) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
@@ -120,7 +126,8 @@ func (h clusterHook) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
 		ctx, cancel := context.WithTimeout(ctx, h.timeout)
 		defer cancel()
 		if _, ok := cmd.(*goredis.ClusterShardsCmd); ok {
-			// The reply stays empty, so go-redis falls back. It reports only this first command's error, which must therefore be a real one.
+			// The reply stays empty, so go-redis falls back. It reports only this first command's
+			// error, which must therefore be a real one.
 			cmd = goredis.NewClusterSlotsCmd(ctx, "cluster", "slots")
 		}
 		return next(ctx, cmd)

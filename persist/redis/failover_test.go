@@ -62,8 +62,8 @@ func segments(version uint64) (values []persist.Value, keys []string) {
 	return values, keys
 }
 
-// connectCallers returns a function that calls Put, Look and List. Each of them uses its own Store, so each is the first call of its Store after the
-// failover, and has to find the new master itself.
+// connectCallers returns a function that calls Put, Look and List. Each of them uses its own Store,
+// so each is the first call of its Store after the failover, and has to find the new master itself.
 func connectCallers(t *testing.T, url string, cluster bool) (call func()) {
 	t.Helper()
 	values, keys := segments(1)
@@ -170,7 +170,8 @@ func TestClusterThatAnnouncesNoHostsStoresValues(t *testing.T) {
 
 func TestFirstCallAfterSentinelFailoverSucceeds(t *testing.T) {
 	t.Parallel()
-	// The URL names one sentinel, which often shares a machine with the master. The other one promotes the replica.
+	// The URL names one sentinel, which often shares a machine with the master. The other one
+	// promotes the replica.
 	for name, fail := range map[string]func(t *testing.T, master, sentinel *redis.Server){
 		"machine crashes": func(_ *testing.T, master, sentinel *redis.Server) { master.Kill(); sentinel.Kill() },
 		"machine hangs":   func(t *testing.T, master, sentinel *redis.Server) { hang(t, master); hang(t, sentinel) },

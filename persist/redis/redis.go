@@ -1,9 +1,10 @@
 // Package redis stores values in Redis: one server, the master of a Sentinel group, or a Redis Cluster.
 //
-// Each key holds a hash with two fields: v, the version as 20 decimal digits, and d, the data. The version is padded because Lua has no 64-bit
-// integers, but can compare strings. Writes go through scripts that compare versions, so a repeated or late write is harmless. Each write touches one
-// key, so a cluster can place keys freely. Scripts are sent as text every time, because in a pipeline a digest fails on a server that has not cached
-// the script.
+// Each key holds a hash with two fields: v, the version as 20 decimal digits, and d, the data. The
+// version is padded because Lua has no 64-bit integers, but can compare strings. Writes go through
+// scripts that compare versions, so a repeated or late write is harmless. Each write touches one
+// key, so a cluster can place keys freely. Scripts are sent as text every time, because in a
+// pipeline a digest fails on a server that has not cached the script.
 package redis
 
 import (
@@ -31,15 +32,17 @@ type Config struct {
 	//	    [&username=…&password=…]                    the master's, if they differ from those before the @
 	//	redis://[[user]:password@]node[:port][?addr=node2:port…]    with Cluster
 	//
-	// Other parameters are skip_verify=true (TLS without checking the certificate, not for clusters), dial_timeout (default 500ms, with
-	// TLS 1s) and read_timeout (1s, and a second more for each MiB that is sent or expected).
+	// Other parameters are skip_verify=true (TLS without checking the certificate, not for
+	// clusters), dial_timeout (default 500ms, with TLS 1s) and read_timeout (1s, and a second more
+	// for each MiB that is sent or expected).
 	URL     string
 	Cluster bool // URL names a node of a Redis Cluster; one is enough
 
 	Credentials *Credentials // optional
 }
 
-// Store is a persist.Store for one Redis database. If the server does not respond, every call runs into its timeout. The caller decides when to retry.
+// Store is a persist.Store for one Redis database. If the server does not respond, every call runs
+// into its timeout. The caller decides when to retry.
 type Store struct {
 	client    goredis.UniversalClient // nil with Sentinel
 	sentinels *sentinels              // nil without Sentinel
@@ -61,7 +64,8 @@ const (
 	maxConns    = 16
 )
 
-// New validates cfg and returns a Store, without connecting. Its errors never contain the URL, which may include a password.
+// New validates cfg and returns a Store, without connecting. Its errors never contain the URL,
+// which may include a password.
 func New(cfg Config) (*Store, error) {
 	opts, err := parseURL(cfg)
 	if err == nil {
@@ -71,7 +75,8 @@ func New(cfg Config) (*Store, error) {
 		return nil, &persist.Error{Store: "redis", Op: "open", Kind: persist.Misconfigured, Err: err}
 	}
 	r := &Store{opts: opts, timeout: opts.ReadTimeout, address: addressOf(opts)}
-	// Each call has a context with a deadline. The client's own timeout has to be longer than any of these.
+	// Each call has a context with a deadline. The client's own timeout has to be longer than any
+	// of these.
 	opts.ReadTimeout += (slowReads*persist.MaxValue>>20 + 1) * time.Second
 	opts.WriteTimeout = opts.ReadTimeout
 	if opts.MasterName != "" {
@@ -85,7 +90,8 @@ func New(cfg Config) (*Store, error) {
 	return r, nil
 }
 
-// go-redis logs each error that it also returns. Its logger is global, and must not be changed while one of its goroutines runs.
+// go-redis logs each error that it also returns. Its logger is global, and must not be changed
+// while one of its goroutines runs.
 func init() { goredis.SetLogger(noLog{}) }
 
 type noLog struct{}
@@ -94,7 +100,8 @@ func (noLog) Printf(context.Context, string, ...any) {}
 
 func (r *Store) Name() string { return "redis" }
 
-// Lag returns 0, because writes are visible immediately. A failover to a replica may still lose recently acknowledged writes.
+// Lag returns 0, because writes are visible immediately. A failover to a replica may still lose
+// recently acknowledged writes.
 func (r *Store) Lag() time.Duration { return 0 }
 
 // String returns the address, without secrets.
@@ -125,8 +132,8 @@ func (r *Store) Close() error {
 	return nil
 }
 
-// fail wraps err in a persist.Error that tells the operator what to do. It redacts passwords as a precaution, although no go-redis error is known to
-// contain one.
+// fail wraps err in a persist.Error that tells the operator what to do. It redacts passwords as a
+// precaution, although no go-redis error is known to contain one.
 func (r *Store) fail(op string, err error) *persist.Error {
 	if goredis.HasErrorPrefix(err, "LOADING") {
 		return &persist.Error{Store: "redis", Op: op, Kind: persist.Failed, Err: fmt.Errorf("%s: LOADING: %w", r.address, cause.ErrLoading)}

@@ -13,12 +13,14 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// errNoMaster is wrapped by the error of a call for which no sentinel named the master. Nothing was sent to the master in that case.
+// errNoMaster is wrapped by the error of a call for which no sentinel named the master. Nothing was
+// sent to the master in that case.
 var errNoMaster = errors.New("cannot get the master's address from Sentinel")
 
-// sentinels finds the master of a Sentinel group. It asks before each pipeline, so nothing is written to a former master that still accepts
-// writes. The failover client of go-redis is not used: it stays with a sentinel that hangs, and so misses the failover when a machine with
-// both a master and a sentinel is lost.
+// sentinels finds the master of a Sentinel group. It asks before each pipeline, so nothing is
+// written to a former master that still accepts writes. The failover client of go-redis is not
+// used: it stays with a sentinel that hangs, and so misses the failover when a machine with both a
+// master and a sentinel is lost.
 type sentinels struct {
 	opts    *goredis.UniversalOptions
 	timeout time.Duration // for one sentinel
@@ -29,9 +31,10 @@ type sentinels struct {
 	closed bool
 }
 
-// locate returns a client for the current master, or for the last known one if no sentinel names a master. If the parameter failed is not nil, it is the
-// client of a master that has just failed. locate then asks all sentinels for a different master, because some sentinels may be cut off together with the
-// failed one, and still name it.
+// locate returns a client for the current master, or for the last known one if no sentinel names a
+// master. If the parameter failed is not nil, it is the client of a master that has just failed.
+// locate then asks all sentinels for a different master, because some sentinels may be cut off
+// together with the failed one, and still name it.
 func (s *sentinels) locate(ctx context.Context, failed goredis.UniversalClient) (*goredis.Client, error) {
 	s.mu.Lock()
 	addrs := slices.Clone(s.addrs)
@@ -85,7 +88,8 @@ func (s *sentinels) ask(ctx context.Context, addr string) (master string, peers 
 	return net.JoinHostPort(hostPort[0], hostPort[1]), peers, nil
 }
 
-// setPeers makes the sentinel at addr the first to ask, followed by the sentinels in the URL and its peers.
+// setPeers makes the sentinel at addr the first to ask, followed by the sentinels in the URL and
+// its peers.
 func (s *sentinels) setPeers(addr string, peers []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,7 +131,8 @@ func (s *sentinels) use(addr string) (*goredis.Client, error) {
 	return s.master, nil
 }
 
-// options returns the client options for one server. It clears the credentials and the database number, because the login function sends those.
+// options returns the client options for one server. It clears the credentials and the database
+// number, because the login function sends those.
 func (s *sentinels) options(addr string) *goredis.Options {
 	o := s.opts.Simple()
 	o.Addr = addr
@@ -138,8 +143,9 @@ func (s *sentinels) options(addr string) *goredis.Options {
 	return o
 }
 
-// login returns a function that authenticates a new connection and selects a database. It ignores rejected credentials if the server works without them,
-// because a URL does not say whether they are meant for the sentinels, the master or both.
+// login returns a function that authenticates a new connection and selects a database. It ignores
+// rejected credentials if the server works without them, because a URL does not say whether they
+// are meant for the sentinels, the master or both.
 func (s *sentinels) login(user, fixed string, db int) func(context.Context, *goredis.Conn) error {
 	return func(ctx context.Context, conn *goredis.Conn) error {
 		var err error

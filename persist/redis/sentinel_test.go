@@ -12,7 +12,8 @@ func TestSentinelURLAuthenticatesWhereItIsRequired(t *testing.T) {
 	const other = "other-" + password
 	master := startRedis(t, redis.Options{})
 	sentinel := redis.StartSentinel(t, master)
-	// require makes a server accept only "user:password", or everybody if that is empty. Open connections stay authenticated.
+	// require makes a server accept only "user:password", or everybody if that is empty. Open
+	// connections stay authenticated.
 	require := func(t *testing.T, s *redis.Server, credentials string) {
 		do(t, s, "ACL", "DELUSER", "edge", "watcher")
 		do(t, s, "ACL", "SETUSER", "default", "on", "nopass")

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// lookScript returns the version and size of each key in KEYS and ARGV. The version is empty if the key does not hold one of our values.
+// lookScript returns the version and size of each key in KEYS and ARGV. The version is empty if the
+// key does not hold one of our values.
 const lookScript = `
 local found = {}
 for _, keys in ipairs({KEYS, ARGV}) do
@@ -23,8 +24,9 @@ for _, keys in ipairs({KEYS, ARGV}) do
 end
 return found`
 
-// Look returns the entries for those of the keys that exist, and transfers only a few bytes for each. If all keys exist, it sends one command to each
-// master for every 500 keys. That matters because every snapshot calls Look, and some services bill by the command.
+// Look returns the entries for those of the keys that exist, and transfers only a few bytes for
+// each. If all keys exist, it sends one command to each master for every 500 keys. That matters
+// because every snapshot calls Look, and some services bill by the command.
 func (r *Store) Look(ctx context.Context, keys []string) ([]persist.Entry, error) {
 	entries := make([]persist.Entry, len(keys))
 	for i, key := range keys {
@@ -47,7 +49,8 @@ func (r *Store) Look(ctx context.Context, keys []string) ([]persist.Entry, error
 	if err != nil && len(found) == 0 {
 		return nil, r.fail("list", err)
 	}
-	// A script for many keys may be rejected, or miss keys that are on another server. Only a script for one key proves that it is absent.
+	// A script for many keys may be rejected, or miss keys that are on another server. Only a
+	// script for one key proves that it is absent.
 	err = r.each(ctx, "list", rest, nil, func(e persist.Entry) []any { return []any{"EVAL", lookScript, 1, e.Key} }, func(key string, reply any) error {
 		if e, ok := parseLook(key, reply, 0); ok {
 			found = append(found, e)
@@ -57,8 +60,8 @@ func (r *Store) Look(ctx context.Context, keys []string) ([]persist.Entry, error
 	return found, err
 }
 
-// lookTogether sends one script to each master, and sets Version and Size of the entries that it finds. It returns an error only if no
-// server replied.
+// lookTogether sends one script to each master, and sets Version and Size of the entries that it
+// finds. It returns an error only if no server replied.
 func (r *Store) lookTogether(ctx context.Context, entries []persist.Entry) error {
 	masters, err := r.clusterMasters(ctx, entries)
 	if err != nil {
@@ -102,7 +105,8 @@ func (r *Store) lookTogether(ctx context.Context, entries []persist.Entry) error
 	return nil
 }
 
-// parseLook returns the entry for the nth key in a reply of lookScript, and whether that key holds one of our values.
+// parseLook returns the entry for the nth key in a reply of lookScript, and whether that key holds
+// one of our values.
 func parseLook(key string, reply any, n int) (persist.Entry, bool) {
 	if all, _ := reply.([]any); n < len(all) {
 		if fields, _ := all[n].([]any); len(fields) == 2 {

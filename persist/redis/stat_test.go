@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/stores"
 )
 
-// List must not send one command per key, because every reconcile of the snapshots lists the keys of all nodes.
+// List must not send one command per key, because every reconcile of the snapshots lists the keys
+// of all nodes.
 func TestListSendsOneScriptForManyKeys(t *testing.T) {
 	s := startRedis(t, redis.Options{})
 	r := openRedis(t, s.URL(), false)
@@ -27,7 +28,8 @@ func TestListSendsOneScriptForManyKeys(t *testing.T) {
 	}
 }
 
-// sameSlotScripts makes a Redis Cluster reject scripts that read keys of several slots, as some managed services do.
+// sameSlotScripts makes a Redis Cluster reject scripts that read keys of several slots, as some
+// managed services do.
 type sameSlotScripts struct{}
 
 func (sameSlotScripts) DialHook(next goredis.DialHook) goredis.DialHook          { return next }

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/certs"
 )
 
-// Servers of a cluster have a certificate each, for their own address, or all have one for the name in the url.
+// Servers of a cluster have a certificate each, for their own address, or all have one for the name
+// in the url.
 func TestServersOfAClusterMayHaveTheirOwnCertificates(t *testing.T) {
 	probe, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {

@@ -13,13 +13,15 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// errURL does not quote the URL, because a password that contains '/' or '@' could be mistaken for any other part and escape redaction.
+// errURL does not quote the URL, because a password that contains '/' or '@' could be mistaken for
+// any other part and escape redaction.
 var errURL = errors.New("invalid Redis URL: use redis://[[user]:password@]host[:6379][/db], " +
 	"rediss:// for TLS, unix:///path for a socket, or ?master_name=NAME for Sentinel; in a password, " +
 	"percent-encode (%XX) everything except letters and digits; the accepted parameters are addr, master_name, username, password, " +
 	"db, skip_verify, dial_timeout and read_timeout")
 
-// parseURL converts the URL to client options. It overrides most go-redis defaults, with which a failing call would take many seconds.
+// parseURL converts the URL to client options. It overrides most go-redis defaults, with which a
+// failing call would take many seconds.
 func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -66,8 +68,8 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	o.MaxActiveConns, o.MaxConcurrentDials = maxConns, 4
-	// Once PoolSize dials have failed, go-redis keeps dialing in the background, even after Close. A large PoolSize delays that, and MaxActiveConns still
-	// limits the connections.
+	// Once PoolSize dials have failed, go-redis keeps dialing in the background, even after Close.
+	// A large PoolSize delays that, and MaxActiveConns still limits the connections.
 	o.PoolSize = 4096
 	o.PipelinePoolSize = -1 // a separate pool for pipelines would escape both settings
 	o.PoolTimeout = o.ReadTimeout
@@ -128,8 +130,9 @@ func clusterOptions(text string) (*goredis.UniversalOptions, error) {
 	return o, nil
 }
 
-// clusterDialer connects to the servers of a Redis Cluster with TLS. Some clusters have one certificate, for the name in the URL, and
-// announce only the addresses of their servers. In others, each server has a certificate for its own address. Both are accepted.
+// clusterDialer connects to the servers of a Redis Cluster with TLS. Some clusters have one
+// certificate, for the name in the URL, and announce only the addresses of their servers. In
+// others, each server has a certificate for its own address. Both are accepted.
 func clusterDialer(o *goredis.UniversalOptions) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		own, _, err := net.SplitHostPort(addr)

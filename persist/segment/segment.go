@@ -1,5 +1,5 @@
-// Package segment is the format of stored snapshots. A snapshot is divided into segments, and a segment into parts where it is too large for
-// one value.
+// Package segment is the format of stored snapshots. A snapshot is divided into segments, and a
+// segment into parts where it is too large for one value.
 package segment
 
 import (
@@ -25,7 +25,8 @@ import (
 //	└────────────┴────────┴─────────────────────────────────────┴─────────────────────────┘
 //	format 1:  name, part, cluster, node, writer, sequence, time ms, clock, payload
 //
-// Later formats keep magic number, format and checksum in their places, so that a newer segment can be told from a damaged one.
+// Later formats keep magic number, format and checksum in their places, so that a newer segment can
+// be told from a damaged one.
 const (
 	magic   = "OCsg"
 	format  = 1
@@ -42,7 +43,8 @@ const (
 	MaxPayload = maxSize - MaxClock - maxHead
 )
 
-// Names become parts of store keys, so they must not contain characters that are special in a URL or a glob pattern.
+// Names become parts of store keys, so they must not contain characters that are special in a URL
+// or a glob pattern.
 var (
 	segmentName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 	nodeName    = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`) // also used for cluster names
@@ -111,7 +113,8 @@ func (s *Segment) check() error {
 	return nil
 }
 
-// Decode decodes the output of Bytes, and rejects any other input. Errors wrap ErrDamaged or ErrNewer. Clock and Payload point into b.
+// Decode decodes the output of Bytes, and rejects any other input. Errors wrap ErrDamaged or
+// ErrNewer. Clock and Payload point into b.
 func Decode(b []byte) (*Segment, error) {
 	body := len(b) - sumSize
 	if body <= len(magic) || string(b[:len(magic)]) != magic {
@@ -151,8 +154,8 @@ func Decode(b []byte) (*Segment, error) {
 //	rating_bucket:07:edge-1:00f3a91c5be02d47      prefix:segment:node:writer (16 hex digits)
 //	rating_bucket:07:edge-1:00f3a91c5be02d47.2    a part after the first
 //
-// A key has at most 281 bytes. It does not include the cluster's name, so clusters that share a store by mistake notice that when they read each
-// other's segments.
+// A key has at most 281 bytes. It does not include the cluster's name, so clusters that share a
+// store by mistake notice that when they read each other's segments.
 type Key struct {
 	Prefix  string // same characters as a segment's name
 	Segment string

@@ -29,7 +29,8 @@ func (l looking) Look(ctx context.Context, keys []string) (found []persist.Entry
 	return found, nil
 }
 
-// KV fails, so only the fallback store has the snapshot. Each save must check that the fallback store still has it before reporting it as saved.
+// KV fails, so only the fallback store has the snapshot. Each save must check that the fallback
+// store still has it before reporting it as saved.
 func TestASaveChecksWhatOnlyFallbackHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -112,8 +113,8 @@ func TestACopyIsLostIfAPartIsMissing(t *testing.T) {
 	}
 }
 
-// When findLost checks a listing, a key without a version counts as present, because not every store lists versions. An older version, or another node's
-// key for the same segment, does not.
+// When findLost checks a listing, a key without a version counts as present, because not every
+// store lists versions. An older version, or another node's key for the same segment, does not.
 func TestOnlyOwnKeysAreLookedFor(t *testing.T) {
 	h := mustNew(t, toyConfig(fullToy(), newMemory("kv", 0), nil, nil))
 	if err := h.Snapshot(t.Context()); err != nil {

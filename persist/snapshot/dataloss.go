@@ -15,8 +15,10 @@ import (
 // verifyTimeout is the longest wait for the listing of verifyPrimary.
 const verifyTimeout = 3 * time.Second
 
-// verifyPrimary is called before a snapshot that somebody relies on, and covers a primary store that checkStores leaves out, such as KV. It has each base
-// written again that it cannot find there, even one that may only be too recent for the listing: without its base, a delta restores only a part.
+// verifyPrimary is called before a snapshot that somebody relies on, and covers a primary store
+// that checkStores leaves out, such as KV. It has each base written again that it cannot find
+// there, even one that may only be too recent for the listing: without its base, a delta restores
+// only a part.
 func (m *Manager) verifyPrimary(ctx context.Context) {
 	t, begin := m.targets[primary], time.Now()
 	_, isChecked := t.store.(persist.KeyChecker)
@@ -43,9 +45,11 @@ func (m *Manager) verifyPrimary(ctx context.Context) {
 	}
 }
 
-// checkStores verifies that the stores still have what they acknowledged in earlier saves. Redis may have restarted empty, or files may have been deleted.
-// Stores that are not a persist.KeyChecker are left to verifyPrimary and the next reconcile. It returns true if something must be written again. It returns an error if the check was
-// not possible, in which case the snapshot must not count as saved.
+// checkStores verifies that the stores still have what they acknowledged in earlier saves. Redis
+// may have restarted empty, or files may have been deleted. Stores that are not a
+// persist.KeyChecker are left to verifyPrimary and the next reconcile. It returns true if something
+// must be written again. It returns an error if the check was not possible, in which case the
+// snapshot must not count as saved.
 func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time, asked bool) (lost bool, unsure error) {
 	for _, r := range which {
 		t := m.targets[r]
@@ -77,8 +81,9 @@ func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time
 	return lost, nil
 }
 
-// onlyCopies returns the keys of this process whose existence must be checked in store r. For the fallback store, these are the parts that the primary
-// store does not have. It returns nil if all of them were written after the time begin, because such fresh writes need no check.
+// onlyCopies returns the keys of this process whose existence must be checked in store r. For the
+// fallback store, these are the parts that the primary store does not have. It returns nil if all
+// of them were written after the time begin, because such fresh writes need no check.
 func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	older := false
 	for i := range m.segments {
@@ -107,8 +112,9 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	return keys
 }
 
-// findLost reports whether a store's listing lacks values that this process has stored, and marks them to be rewritten in the next save. The parameter
-// begin is when the listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
+// findLost reports whether a store's listing lacks values that this process has stored, and marks
+// them to be rewritten in the next save. The parameter begin is when the listing started. Values
+// written within the store's lag before that are ignored, because they may not be visible yet.
 func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (lost bool) {
 	there := m.ownVersions(listed)
 	count, first := 0, ""
@@ -146,8 +152,9 @@ func (m *Manager) ownVersions(listed []persist.Entry) map[[2]int]uint64 {
 	return there
 }
 
-// forgetLost discards the record of the copy in store r if the store no longer has all of it, and reports whether it did. The callback version returns the
-// version of a part in the store, or 0. A copy stored after upTo is kept, because it may not be visible yet.
+// forgetLost discards the record of the copy in store r if the store no longer has all of it, and
+// reports whether it did. The callback version returns the version of a part in the store, or 0. A
+// copy stored after upTo is kept, because it may not be visible yet.
 func (s *segmentState) forgetLost(r role, upTo time.Time, version func(part int) uint64) bool {
 	if r == fallback {
 		for part, sequence := range s.copies[fallback].inFallback {
@@ -182,7 +189,8 @@ func (s *segmentState) ownDeltas(r role) []*delta {
 	return slices.DeleteFunc(slices.Clone(s.family.chains[r]), func(d *delta) bool { return d.isRetired() || d.lost })
 }
 
-// forgetLostDeltas is forgetLost for the deltas under the segment's name. The segments of a lost delta count as unsaved until they are written whole.
+// forgetLostDeltas is forgetLost for the deltas under the segment's name. The segments of a lost
+// delta count as unsaved until they are written whole.
 func (s *segmentState) forgetLostDeltas(r role, upTo time.Time, version func(part int) uint64) (lost bool) {
 	for _, d := range s.ownDeltas(r) {
 		if d.at.After(upTo) || version(d.part) >= d.sequence {

@@ -19,8 +19,8 @@ func (m *memory) clear() {
 	clear(m.history)
 }
 
-// Data that a store has lost after acknowledging it is written again, even if nothing changes. Until then, no snapshot is acknowledged on the basis of
-// that data.
+// Data that a store has lost after acknowledging it is written again, even if nothing changes.
+// Until then, no snapshot is acknowledged on the basis of that data.
 func TestWhatAStoreLostIsWrittenAgain(t *testing.T) {
 	for _, name := range []string{"redis", "kv", "disk"} {
 		t.Run(name, func(t *testing.T) {
@@ -29,7 +29,8 @@ func TestWhatAStoreLostIsWrittenAgain(t *testing.T) {
 	}
 }
 
-// checkLossIsRepaired empties the named store, and checks that its content is written again and that writing then stops.
+// checkLossIsRepaired empties the named store, and checks that its content is written again and
+// that writing then stops.
 func checkLossIsRepaired(t *testing.T, name string) {
 	kv, redis, disk, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newMemory("disk", 0), newToy(toySegments)
 	y.pieces = 3
@@ -112,7 +113,8 @@ func TestALossIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// A value that was deleted from the fallback store because the primary store has it does not count as lost.
+// A value that was deleted from the fallback store because the primary store has it does not count
+// as lost.
 func TestWhatWentHomeIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -140,7 +142,8 @@ func TestWhatWentHomeIsNotMissed(t *testing.T) {
 	})
 }
 
-// Repeated calls of Snapshot while a store is failing do not extend the backoff, so they do not delay recovery.
+// Repeated calls of Snapshot while a store is failing do not extend the backoff, so they do not
+// delay recovery.
 func TestAskingDoesNotPutOffRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 0), newMemory("redis", 0), newToy(toySegments)
@@ -162,7 +165,8 @@ func TestAskingDoesNotPutOffRecovery(t *testing.T) {
 	})
 }
 
-// If a store requested a pause when it was first read, the error from Snapshot names that store and includes its advice.
+// If a store requested a pause when it was first read, the error from Snapshot names that store and
+// includes its advice.
 func TestARefusalNamesAPauseThatAReadBrought(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)

@@ -10,27 +10,31 @@ import (
 )
 
 const (
-	// The part numbers of a family tell a reader what it has: below firstOfSeveral a whole base, from there on one of a base's several parts, and from
-	// firstDelta on a delta.
+	// The part numbers of a family tell a reader what it has: below firstOfSeveral a whole base,
+	// from there on one of a base's several parts, and from firstDelta on a delta.
 	firstOfSeveral = 1 << 14
 	firstDelta     = 1 << 15
 
-	// The sequence numbers of a writer with redundant segments start after redundantSince. That tells their values from those of an older release.
+	// The sequence numbers of a writer with redundant segments start after redundantSince. That
+	// tells their values from those of an older release.
 	redundantSince = 1 << 32
 
-	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to the store. So a store holds about as many deltas for
-	// any number of nodes. It ends sooner if it would outgrow its bases, or minChainBytes for each segment if that is more.
+	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to
+	// the store. So a store holds about as many deltas for any number of nodes. It ends sooner if
+	// it would outgrow its bases, or minChainBytes for each segment if that is more.
 	deltasPerSegment = 6
 	minChainBytes    = 64 << 10
 
-	// smallBase is the size below which a segment is written whole if no other has changed. A delta would cost a write too.
+	// smallBase is the size below which a segment is written whole if no other has changed. A delta
+	// would cost a write too.
 	smallBase = 16 << 10
 
 	// blockSize is what a value may need on a disk in addition to its bytes.
 	blockSize = 4 << 10
 )
 
-// deltaRoles are the stores that get deltas. The fallback gets only bases, so that it never depends on the primary store.
+// deltaRoles are the stores that get deltas. The fallback gets only bases, so that it never depends
+// on the primary store.
 var deltaRoles = []role{disk, primary}
 
 // family is what the Manager knows of a family of segments.
@@ -44,7 +48,8 @@ type family struct {
 // chain is the deltas of a family that this process has stored in one store, oldest first.
 type chain []*delta
 
-// delta is one stored value of a chain. It is retired once the bases of all its segments have been written again.
+// delta is one stored value of a chain. It is retired once the bases of all its segments have been
+// written again.
 type delta struct {
 	part     int
 	sequence uint64
@@ -110,7 +115,8 @@ func (f *family) each(set uint64, visit func(*segmentState)) {
 	}
 }
 
-// endChain makes the next save write the bases that lack the changes in a store's deltas, which retires these.
+// endChain makes the next save write the bases that lack the changes in a store's deltas, which
+// retires these.
 func (f *family) endChain(r role) {
 	f.each(f.chains[r].behind(), func(s *segmentState) { s.rewrite[r] = true })
 }
@@ -154,8 +160,9 @@ func (m *Manager) beginDeltas() {
 	}
 }
 
-// isShortOfSpace reports whether the next deltas would leave a store too little space for another copy of all segments, which the next start writes. A
-// disk that deltas have filled could not take the bases that make them obsolete.
+// isShortOfSpace reports whether the next deltas would leave a store too little space for another
+// copy of all segments, which the next start writes. A disk that deltas have filled could not take
+// the bases that make them obsolete.
 func (m *Manager) isShortOfSpace(r role) bool {
 	store, ok := m.targets[r].store.(persist.SpaceChecker)
 	if !ok {
@@ -176,8 +183,8 @@ func (m *Manager) isShortOfSpace(r role) bool {
 // isHealthy reports whether there is such a store, and its last Put succeeded.
 func (m *Manager) isHealthy(r role) bool { return m.targets[r] != nil && m.targets[r].lastErr == nil }
 
-// isChainFull reports whether a store should get bases instead of the next delta. That delta counts twice, so that none is larger than half of the
-// bases, which would save little.
+// isChainFull reports whether a store should get bases instead of the next delta. That delta counts
+// twice, so that none is larger than half of the bases, which would save little.
 func (m *Manager) isChainFull(f *family, r role) bool {
 	saved, bases := m.share(f, r)
 	count, size := f.chains[r].live()
@@ -201,7 +208,8 @@ func (m *Manager) share(f *family, r role) (segments, size int) {
 	return segments, size
 }
 
-// planDeltas takes from the jobs for whole segments what a delta can store instead, and returns the remaining jobs and those for the deltas.
+// planDeltas takes from the jobs for whole segments what a delta can store instead, and returns the
+// remaining jobs and those for the deltas.
 func (m *Manager) planDeltas(jobs []*job) []*job {
 	var deltas []*job
 	for _, f := range m.families {
@@ -212,15 +220,16 @@ func (m *Manager) planDeltas(jobs []*job) []*job {
 	return append(slices.DeleteFunc(jobs, func(j *job) bool { return j.wanted == [roles]bool{} }), deltas...)
 }
 
-// planDelta returns the jobs for the delta of one store, which are several only if it is larger than a group. It removes that store from the jobs that
-// the delta replaces.
+// planDelta returns the jobs for the delta of one store, which are several only if it is larger
+// than a group. It removes that store from the jobs that the delta replaces.
 func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	if !m.isHealthy(r) || m.isChainFull(f, r) {
 		return nil
 	}
 	var replaced []*job
 	for _, j := range jobs {
-		// A base for the disk goes to the primary store too. A delta would copy its items a second time, and the redundant segments would follow that copy.
+		// A base for the disk goes to the primary store too. A delta would copy its items a second
+		// time, and the redundant segments would follow that copy.
 		isBaseForDisk := r == primary && j.wanted[disk] && m.isHealthy(disk)
 		s := &m.segments[j.segment]
 		isDue := s.family == f && j.wanted[r] && m.isResponsible(r, j.segment)
@@ -244,8 +253,8 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	return deltas
 }
 
-// deltaNumbers returns the part numbers for a delta, which the earlier jobs of its group must not have. It prefers those of retired deltas, because KV
-// bills a delete like a write.
+// deltaNumbers returns the part numbers for a delta, which the earlier jobs of its group must not
+// have. It prefers those of retired deltas, because KV bills a delete like a write.
 func (m *Manager) deltaNumbers(j *job, earlier []*job, now time.Time) []int {
 	s := &m.segments[j.segment]
 	s.unblock(now)
@@ -270,7 +279,8 @@ func (m *Manager) deltaNumbers(j *job, earlier []*job, now time.Time) []int {
 	return numbers
 }
 
-// recordDelta adds a delta to its chain if all of it was stored. Otherwise its segments stay outdated, and are written whole.
+// recordDelta adds a delta to its chain if all of it was stored. Otherwise its segments stay
+// outdated, and are written whole.
 func (m *Manager) recordDelta(j *job) {
 	f, r := m.segments[j.segment].family, j.deltaRole
 	now := time.Now()
@@ -303,7 +313,8 @@ func (s *segmentState) supersedeDeltas(r role) {
 	}
 	base := &s.copies[r]
 	for _, d := range s.family.chains[r] {
-		// A restore cannot tell whether it has all of several parts, so it would read the older deltas too.
+		// A restore cannot tell whether it has all of several parts, so it would read the older
+		// deltas too.
 		d.unwanted = d.unwanted || len(base.parts) > 1
 		if d.segments == s.bit {
 			d.at = base.at
@@ -330,8 +341,8 @@ func (m *Manager) hasReleasedDeltas(r role) bool {
 	})
 }
 
-// isDeltaObsolete is isObsolete for a delta of this process. In a store with a lag, a retired delta first waits for a later one to overwrite it, for
-// twice as long as the longest chain lasts.
+// isDeltaObsolete is isObsolete for a delta of this process. In a store with a lag, a retired delta
+// first waits for a later one to overwrite it, for twice as long as the longest chain lasts.
 func (m *Manager) isDeltaObsolete(f *family, r role, part int) (ready time.Time, ok bool) {
 	i := f.chains[r].index(part)
 	if i < 0 {
@@ -345,7 +356,8 @@ func (m *Manager) isDeltaObsolete(f *family, r role, part int) (ready time.Time,
 	return ready, d.isRetired() && (d.released || !m.isLocal(r))
 }
 
-// forgetDeltas removes from the chains the deltas that a reconcile, which began at the given time, has deleted or has not found.
+// forgetDeltas removes from the chains the deltas that a reconcile, which began at the given time,
+// has deleted or has not found.
 func (m *Manager) forgetDeltas(r role, begin time.Time) {
 	for _, f := range m.families {
 		f.chains[r] = slices.DeleteFunc(slices.Clone(f.chains[r]), func(d *delta) bool {

@@ -11,9 +11,10 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// This file reads the chains of other writers. A delta counts only for the segments whose base its writer still has in the store. So each owner takes
-// over a base together with the deltas, and a delta is obsolete once all bases are gone. The exception is a segment of which no writer has a base: the
-// store has lost it, or does not show it yet, and a restore takes what the deltas have.
+// This file reads the chains of other writers. A delta counts only for the segments whose base its
+// writer still has in the store. So each owner takes over a base together with the deltas, and a
+// delta is obsolete once all bases are gone. The exception is a segment of which no writer has a
+// base: the store has lost it, or does not show it yet, and a restore takes what the deltas have.
 
 // chainID names the values that one writer has stored for a family.
 type chainID struct {
@@ -76,8 +77,8 @@ func (m *Manager) foreignChains(listed []persist.Entry) []*foreignChain {
 	return slices.DeleteFunc(slices.Collect(maps.Values(chains)), func(c *foreignChain) bool { return len(c.deltas) == 0 })
 }
 
-// unreadDeltas returns the deltas that have something to add to the chosen bases or to the segments in the set more, and have not been joined for
-// them yet.
+// unreadDeltas returns the deltas that have something to add to the chosen bases or to the segments
+// in the set more, and have not been joined for them yet.
 func (m *Manager) unreadDeltas(r role, c *foreignChain, chosen func(base listedValue) bool, more uint64) (unread []listedValue) {
 	bases := slices.DeleteFunc(slices.Clone(c.bases), func(base listedValue) bool { return !chosen(base) })
 	m.stateMu.Lock()
@@ -125,10 +126,12 @@ type link struct {
 	listed uint64 // the version in the listing
 }
 
-// planReading returns the listed values that are chosen and not joined yet, and the deltas that belong to the chosen bases.
+// planReading returns the listed values that are chosen and not joined yet, and the deltas that
+// belong to the chosen bases.
 //
-// Segments without deltas come first, because they can say how to join the others. The values of a chain are read newest first. Apart from that, the
-// order is random, so that nodes that start together read different keys first and share them by gossip.
+// Segments without deltas come first, because they can say how to join the others. The values of a
+// chain are read newest first. Apart from that, the order is random, so that nodes that start
+// together read different keys first and share them by gossip.
 func (m *Manager) planReading(r role, listed []persist.Entry, chosen func(persist.Entry) bool) reading {
 	plan := reading{chains: map[string]link{}}
 	var runs [][]persist.Entry
@@ -182,8 +185,9 @@ func (m *Manager) joinLink(r role, l link, s *segment.Segment) (note []byte, err
 	return joiners[l.chain](s, l.wanted != 0, l.wanted)
 }
 
-// settleChains corrects the keys that a reconcile is about to delete, for the chains of other writers. It keeps a base whose deltas could not all be
-// read. It adds the deltas of a departed writer if no base remains, after the bases in case the store deletes only some.
+// settleChains corrects the keys that a reconcile is about to delete, for the chains of other
+// writers. It keeps a base whose deltas could not all be read. It adds the deltas of a departed
+// writer if no base remains, after the bases in case the store deletes only some.
 func (m *Manager) settleChains(r role, listed, obsolete []persist.Entry, begin time.Time) []persist.Entry {
 	for _, c := range m.foreignChains(listed) {
 		isObsolete := func(base listedValue) bool { return slices.Contains(obsolete, base.Entry) }
@@ -208,7 +212,8 @@ func (m *Manager) settleChains(r role, listed, obsolete []persist.Entry, begin t
 	return obsolete
 }
 
-// orphans returns the deltas of a chain without bases, if their writer has been gone for so long that the listing would show a base.
+// orphans returns the deltas of a chain without bases, if their writer has been gone for so long
+// that the listing would show a base.
 func (m *Manager) orphans(r role, c *foreignChain, begin time.Time) (keys []persist.Entry) {
 	for _, d := range c.deltas {
 		if !m.isGone(r, d.Key, segment.Key{Node: c.node, Writer: c.writer}, begin) {

@@ -7,7 +7,8 @@ import (
 
 // deltaScenes are the scenes with a family of two segments.
 var deltaScenes = []scene{
-	// A chain ends, and later deltas take its keys or a reconcile deletes them. The node may be killed at any step.
+	// A chain ends, and later deltas take its keys or a reconcile deletes them. The node may be
+	// killed at any step.
 	{"own chain", func(s *stage) {
 		s.deltas = true
 		s.add("a", 7, func(a *actor) {

@@ -240,7 +240,8 @@ func TestALargeDeltaIsSplitBySegments(t *testing.T) {
 	})
 }
 
-// After a write without an answer, the next bases get another part number. They must still hide the older deltas.
+// After a write without an answer, the next bases get another part number. They must still hide the
+// older deltas.
 func TestABaseUnderAnotherNumberSupersedesDeltas(t *testing.T) {
 	withChain(t, func(t *testing.T, c *chained) {
 		for i := range c.h.segments {

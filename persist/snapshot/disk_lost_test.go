@@ -29,8 +29,8 @@ func openDisk(t testing.TB, dir string) *diskstore.Store {
 // sealed adds the checksum with which a stored segment ends.
 func sealed(b []byte) []byte { return binary.BigEndian.AppendUint64(b, xxhash.Sum64(b)) }
 
-// Files of the disk are deleted between two saves, and nothing changes meanwhile. The next save writes them again, whether the disk
-// is the only store or one more copy.
+// Files of the disk are deleted between two saves, and nothing changes meanwhile. The next save
+// writes them again, whether the disk is the only store or one more copy.
 func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 	for name, lose := range map[string]func(dir string) error{
 		"one file":         func(dir string) error { return os.Remove(anyFile(dir)) },
@@ -87,7 +87,8 @@ func anyFile(dir string) string {
 	return files[len(files)/2]
 }
 
-// An older version runs for a while on files that a later version wrote in formats unknown to it. All those files still exist afterwards.
+// An older version runs for a while on files that a later version wrote in formats unknown to it.
+// All those files still exist afterwards.
 func TestFilesOfALaterVersionOutliveThisOne(t *testing.T) {
 	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {

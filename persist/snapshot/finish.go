@@ -17,9 +17,10 @@ const (
 	finishCall   = 11 * time.Second // timeout for a store call, plus two seconds for each MiB; longer than the stores' own timeouts
 )
 
-// Finish saves the final snapshot after Run has returned, when the node stops. It keeps retrying as long as it makes progress. It writes to the disk
-// first, because that needs no other machine. If Finish returns nil, every segment is in some store. It logs a warning if the snapshot is only on the
-// disk.
+// Finish saves the final snapshot after Run has returned, when the node stops. It keeps retrying as
+// long as it makes progress. It writes to the disk first, because that needs no other machine. If
+// Finish returns nil, every segment is in some store. It logs a warning if the snapshot is only on
+// the disk.
 func (m *Manager) Finish(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: final snapshot: %w", err)
@@ -34,8 +35,8 @@ func (m *Manager) Finish(ctx context.Context) error {
 	m.readChanges()
 	for i := range m.segments {
 		s := &m.segments[i]
-		// Treat a segment whose stored copy may hold erased data as owned, so that a failure to rewrite it is retried and reported. No later save will
-		// replace that copy.
+		// Treat a segment whose stored copy may hold erased data as owned, so that a failure to
+		// rewrite it is retried and reported. No later save will replace that copy.
 		s.owned = s.owned || s.mayHoldErased
 	}
 	for fewest, progress := math.MaxInt, begin; ; {
@@ -113,7 +114,8 @@ func (m *Manager) countFinished(jobs []*job) {
 	m.updateStats(func(s *persist.Stats) { s.Finishing.Segments += done })
 }
 
-// countUnsaved returns how many of the segments that this node owns are not complete in any store, and whether its disk has all of them.
+// countUnsaved returns how many of the segments that this node owns are not complete in any store,
+// and whether its disk has all of them.
 func (m *Manager) countUnsaved() (unsaved int, onDisk bool) {
 	onDisk = m.targets[disk] != nil
 	for i := range m.segments {

@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// slow is a store that delays its writes. During the delay it ignores the context, as the disk does, unless the field heeds is set.
+// slow is a store that delays its writes. During the delay it ignores the context, as the disk
+// does, unless the field heeds is set.
 type slow struct {
 	*memory
 	each  time.Duration
@@ -76,7 +77,8 @@ func TestACleanStopHasTimeForALargeSnapshot(t *testing.T) {
 	})
 }
 
-// Neither KV nor Redis responds. The disk is written before they are called, and Finish does not wait for them repeatedly.
+// Neither KV nor Redis responds. The disk is written before they are called, and Finish does not
+// wait for them repeatedly.
 func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, disk, y := newMemory("kv", time.Minute), newMemory("redis", 0), newMemory("disk", 0), fullToy()
@@ -110,7 +112,8 @@ func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 	})
 }
 
-// Somebody has deleted snapshot files, and the state has not changed since. Finish must still notice the loss and write them again.
+// Somebody has deleted snapshot files, and the state has not changed since. Finish must still
+// notice the loss and write them again.
 func TestAStopNoticesALoss(t *testing.T) {
 	disk, y := newMemory("disk", 0), fullToy()
 	cfg := toyConfig(y, newMemory("kv", 0), nil, nil)
@@ -139,7 +142,8 @@ func TestADiskThatCannotBeCheckedIsNoLoss(t *testing.T) {
 	}
 }
 
-// If no store accepts a segment, Finish retries for a few seconds and then names the segment in its error.
+// If no store accepts a segment, Finish retries for a few seconds and then names the segment in its
+// error.
 func TestAStopSaysWhatIsStoredNowhere(t *testing.T) {
 	var last time.Time
 	for name, c := range map[string]struct {

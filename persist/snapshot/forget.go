@@ -16,8 +16,9 @@ var (
 	ErrWriting  = errors.New("persist: that node has written to a store since this one started")
 )
 
-// Forget treats the writers of a node as gone, although Config.Current cannot tell. The next reconciles take over their values: this node stores all
-// segments, and then deletes those values. Forget fails with ErrWriting unless all of them date from before Restore, and were joined by it.
+// Forget treats the writers of a node as gone, although Config.Current cannot tell. The next
+// reconciles take over their values: this node stores all segments, and then deletes those values.
+// Forget fails with ErrWriting unless all of them date from before Restore, and were joined by it.
 func (m *Manager) Forget(ctx context.Context, node string) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: the stores are busy: %w", err)
@@ -80,7 +81,8 @@ func (m *Manager) recordOf(r role, key string) foreignKey {
 	return foreignKey{}
 }
 
-// noteWriters updates persist.Stats.Writers from the keys that a store has. It leaves out unusable values, which are reported when they are read.
+// noteWriters updates persist.Stats.Writers from the keys that a store has. It leaves out unusable
+// values, which are reported when they are read.
 func (m *Manager) noteWriters(r role, keys []persist.Entry) {
 	var nodes []string
 	for _, e := range keys {
@@ -92,7 +94,8 @@ func (m *Manager) noteWriters(r role, keys []persist.Entry) {
 	m.updateStats(func(*persist.Stats) { m.targets[r].writers = nodes })
 }
 
-// endForgetting drops the forgotten writers of which no usable value is left. Call it after all stores have been reconciled.
+// endForgetting drops the forgotten writers of which no usable value is left. Call it after all
+// stores have been reconciled.
 func (m *Manager) endForgetting() {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()

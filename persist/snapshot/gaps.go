@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// deltaNote is stored in a delta, so that a reader can tell whether the values that precede it are there. The zero value says nothing. It is encoded as
-// four big-endian numbers, and a reader ignores what follows them:
+// deltaNote is stored in a delta, so that a reader can tell whether the values that precede it are
+// there. The zero value says nothing. It is encoded as four big-endian numbers, and a reader
+// ignores what follows them:
 //
 //	┌──────────────┬──────────────┬───────────────────────┬────────────┐
 //	│ segments (8) │ previous (8) │ previous segments (8) │ stored (8) │
@@ -53,8 +54,9 @@ func (m *Manager) noteFor(j *job) deltaNote {
 	return note
 }
 
-// reportGaps reports the values that a listing lacks, although a delta that was read from the store needs them. begin is when the listing started. A
-// delta that was written within the store's lag before that is left to a later reading.
+// reportGaps reports the values that a listing lacks, although a delta that was read from the store
+// needs them. begin is when the listing started. A delta that was written within the store's lag
+// before that is left to a later reading.
 func (m *Manager) reportGaps(r role, listed []persist.Entry, begin time.Time) {
 	t := m.targets[r]
 	visible := begin.Add(m.cfg.WallAhead - t.store.Lag())
@@ -81,8 +83,9 @@ func (m *Manager) reportGaps(r role, listed []persist.Entry, begin time.Time) {
 	}
 }
 
-// takenOver returns the segments of a chain's family of which another writer has a base that is not known to be older than a time. The chain's values
-// may have been deleted for those. The caller holds stateMu.
+// takenOver returns the segments of a chain's family of which another writer has a base that is not
+// known to be older than a time. The chain's values may have been deleted for those. The caller
+// holds stateMu.
 func (m *Manager) takenOver(r role, c *foreignChain, since time.Time) (segments uint64) {
 	for _, base := range c.allBases {
 		f := m.targets[r].foreign[base.Key]

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// These are the most bytes of segments to pack together, by their estimated sizes. Memory holds several copies of a group, so groups are small unless
-	// a segment has to be consistent with the others. A group that turns out to be more than groupSlack too large is split in half.
+	// These are the most bytes of segments to pack together, by their estimated sizes. Memory holds
+	// several copies of a group, so groups are small unless a segment has to be consistent with the
+	// others. A group that turns out to be more than groupSlack too large is split in half.
 	groupBytes       = 8 << 20
 	linkedGroupBytes = 48 << 20
 	groupSlack       = 16 << 20
@@ -55,8 +56,9 @@ func (j *job) isStoredIn(r role) bool {
 // fallbackWorks reports whether there is a fallback store and its last Put succeeded.
 func (m *Manager) fallbackWorks() bool { return m.isHealthy(fallback) }
 
-// plan returns a job for each segment that needs saving. If the parameter asked is true, a caller is waiting for the snapshot, so failed stores are retried
-// without waiting for their backoff. The exception is the primary store, which keeps its backoff while the fallback store works.
+// plan returns a job for each segment that needs saving. If the parameter asked is true, a caller
+// is waiting for the snapshot, so failed stores are retried without waiting for their backoff. The
+// exception is the primary store, which keeps its backoff while the fallback store works.
 func (m *Manager) plan(now time.Time, asked bool) []*job {
 	var jobs []*job
 	fallbackWorks := m.fallbackWorks()
@@ -67,8 +69,9 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 			return m.targets[r].ready(now, asked && !(r == primary && fallbackWorks)) && !s.isRefused(r)
 		}
 		j.wanted[disk] = ready(disk) && s.isOutdated(disk)
-		// A value that this node has put into the fallback store (isPending) must be rewritten to the primary store even if this node no longer owns the
-		// segment. No other node takes over the values of a running writer. For the same reason, a former owner retires its deltas.
+		// A value that this node has put into the fallback store (isPending) must be rewritten to
+		// the primary store even if this node no longer owns the segment. No other node takes over
+		// the values of a running writer. For the same reason, a former owner retires its deltas.
 		keepsCurrent := s.owned || s.mayHoldErased || s.isBehind(primary)
 		if keepsCurrent && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
@@ -81,8 +84,9 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 	return jobs
 }
 
-// groups divides jobs into groups that are packed together. The deltas share the first group with the segments that have none. What goes to the
-// primary store is kept together, because each group costs a call.
+// groups divides jobs into groups that are packed together. The deltas share the first group with
+// the segments that have none. What goes to the primary store is kept together, because each group
+// costs a call.
 func (m *Manager) groups(jobs []*job) [][]*job {
 	rank := func(j *job) int {
 		switch {
@@ -117,7 +121,8 @@ func (m *Manager) sizeOf(j *job) int {
 	return max(changed, cmp.Or(s.size, unknownSize))
 }
 
-// pack encodes the segments and deltas of jobs into their parts. It returns errTooLarge if several jobs together are much larger than a group should be.
+// pack encodes the segments and deltas of jobs into their parts. It returns errTooLarge if several
+// jobs together are much larger than a group should be.
 func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	of := make(map[int]*job, len(jobs))
 	var segments []int
@@ -169,7 +174,8 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// encode turns each payload of j into a stored value, and assigns it a part number and a sequence number. earlier is the jobs before j in its group.
+// encode turns each payload of j into a stored value, and assigns it a part number and a sequence
+// number. earlier is the jobs before j in its group.
 func (m *Manager) encode(j *job, earlier []*job, clock []byte, now time.Time) error {
 	s, spec := &m.segments[j.segment], m.cfg.Segments[j.segment]
 	var numbers []int

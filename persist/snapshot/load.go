@@ -10,16 +10,20 @@ import (
 	"github.com/openclaw/edge/persist/internal/cause"
 )
 
-// LoadPatience is how long Load waits for a store that delivers nothing, and for a shared store that is not needed.
+// LoadPatience is how long Load waits for a store that delivers nothing, and for a shared store
+// that is not needed.
 const LoadPatience = 30 * time.Second
 
-// loadingPause is the interval between calls of a store that is loading. It is short, because a node that is still reading its disk waits too.
+// loadingPause is the interval between calls of a store that is loading. It is short, because a
+// node that is still reading its disk waits too.
 const loadingPause = 200 * time.Millisecond
 
-// Load is Restore without a deadline: it reads each store for as long as that advances. StoreStats.Load shows the progress.
+// Load is Restore without a deadline: it reads each store for as long as that advances.
+// StoreStats.Load shows the progress.
 //
-// The context shared, which must end when ctx does, applies to the stores that other nodes use too. isNeeded reports whether the caller depends on those
-// for its data. If it does, a store that has listed values, or has said that it is loading, is asked again after an error.
+// The context shared, which must end when ctx does, applies to the stores that other nodes use too.
+// isNeeded reports whether the caller depends on those for its data. If it does, a store that has
+// listed values, or has said that it is loading, is asked again after an error.
 func (m *Manager) Load(ctx, shared context.Context, isNeeded func() bool) (persist.Restored, error) {
 	return m.restore(ctx, func(r role) error {
 		defer m.updateStats(func(*persist.Stats) { m.targets[r].stats.Load.HasEnded, m.targets[r].awaited = true, nil })
@@ -61,7 +65,8 @@ func (m *Manager) loadStore(ctx context.Context, r role, isNeeded func() bool) e
 	}
 }
 
-// awaitPatience returns when Load has to give up on a store, or ctx ends. It counts ticks, so that a suspended process does not blame the store.
+// awaitPatience returns when Load has to give up on a store, or ctx ends. It counts ticks, so that
+// a suspended process does not blame the store.
 func (m *Manager) awaitPatience(ctx context.Context, r role, isNeeded func() bool) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -84,8 +89,8 @@ func (m *Manager) loadOf(r role) persist.Load {
 	return m.targets[r].stats.Load
 }
 
-// noteListed records the keys of a store's first listing. Only these count as progress, and each only once, so neither a busy writer nor a retry that
-// gets the same values can keep a load alive.
+// noteListed records the keys of a store's first listing. Only these count as progress, and each
+// only once, so neither a busy writer nor a retry that gets the same values can keep a load alive.
 func (m *Manager) noteListed(t *target, listed []persist.Entry) {
 	m.statsMu.Lock()
 	defer m.statsMu.Unlock()

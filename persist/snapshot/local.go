@@ -1,8 +1,10 @@
 package snapshot
 
-// LocalValues returns the number of values that a writer's snapshot has in this node's own store. ok is false if there is no such store, or if one of the
-// values is unusable. If the writer is an earlier process of this node, call LocalValues after Restore has found its values and before Run deletes them. If
-// it is the current process, call LocalValues from the function that Config.Checkpoint returns, when the snapshot is complete.
+// LocalValues returns the number of values that a writer's snapshot has in this node's own store.
+// ok is false if there is no such store, or if one of the values is unusable. If the writer is an
+// earlier process of this node, call LocalValues after Restore has found its values and before Run
+// deletes them. If it is the current process, call LocalValues from the function that
+// Config.Checkpoint returns, when the snapshot is complete.
 func (m *Manager) LocalValues(writer uint64) (count int, ok bool) {
 	r := disk
 	if m.targets[r] == nil {

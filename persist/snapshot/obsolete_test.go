@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// In every case, the Manager has already stored segment 00 as a single part, number 0, with sequence number 10.
+// In every case, the Manager has already stored segment 00 as a single part, number 0, with
+// sequence number 10.
 func TestIsObsolete(t *testing.T) {
 	const lag = time.Minute
 	now := time.Now()
@@ -125,7 +126,8 @@ func TestWhatIsTakenOver(t *testing.T) {
 	}
 }
 
-// The next save writes a segment again if another writer's value was merged into the State after the segment was last stored.
+// The next save writes a segment again if another writer's value was merged into the State after
+// the segment was last stored.
 func TestTakeOver(t *testing.T) {
 	now := time.Now()
 	joined := foreignKey{version: 5, joinedAt: 10, gone: now}
@@ -161,8 +163,8 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
-// If a listing shows a newer value of this process in the fallback store, a Put that got no answer has succeeded after all. The segment must then be
-// written to the primary store.
+// If a listing shows a newer value of this process in the fallback store, a Put that got no answer
+// has succeeded after all. The segment must then be written to the primary store.
 func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	h := mustNew(t, toyConfig(newToy(toySegments), newMemory("kv", 0), newMemory("redis", 0), nil))
 	listed := []persist.Entry{{Key: "rating_bucket:00:a:0000000000000001", Version: 9}}
@@ -176,7 +178,8 @@ func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	}
 }
 
-// A failed primary is not called during its backoff, even by Snapshot, because fallback accepts the data.
+// A failed primary is not called during its backoff, even by Snapshot, because fallback accepts the
+// data.
 func TestASnapshotLeavesAFailingPrimaryAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -225,7 +228,8 @@ func TestReconcilesAreCounted(t *testing.T) {
 	})
 }
 
-// A segment that has become empty is overwritten with an empty value. A segment that was always empty is not stored at all.
+// A segment that has become empty is overwritten with an empty value. A segment that was always
+// empty is not stored at all.
 func TestASegmentThatHasBecomeEmptyIsStoredSo(t *testing.T) {
 	kv, l := newMemory("kv", 0), &large{toy: newToy(toySegments), count: 1, size: 10}
 	cfg := toyConfig(l.toy, kv, nil, nil)
@@ -249,7 +253,8 @@ func TestASegmentThatHasBecomeEmptyIsStoredSo(t *testing.T) {
 	}
 }
 
-// A segment that is rewritten in every save never has a newest copy that is older than the lag. An earlier copy is enough.
+// A segment that is rewritten in every save never has a newest copy that is older than the lag. An
+// earlier copy is enough.
 func TestObsoleteValuesAreDeletedWhileTheirSegmentKeepsChanging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)

@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// purgeAfter is the delay between an erasure and the reconcile of a store that has a lag. Erasures within that time share one reconcile, because KV
-// calls are rate limited.
+// purgeAfter is the delay between an erasure and the reconcile of a store that has a lag. Erasures
+// within that time share one reconcile, because KV calls are rate limited.
 const purgeAfter = 20 * time.Second
 
-// noteErasures checks whether data was erased since the last save (see Config.Erasures). Call it before readChanges, so that the changes which the save
-// writes include the erasure. Erased data can remain in two kinds of values that normal saves do not replace. The first is this node's copies of segments
-// that it no longer owns, which noteErasures flags for rewriting. The second is deltas and obsolete keys, which the purge method deletes.
+// noteErasures checks whether data was erased since the last save (see Config.Erasures). Call it
+// before readChanges, so that the changes which the save writes include the erasure. Erased data
+// can remain in two kinds of values that normal saves do not replace. The first is this node's
+// copies of segments that it no longer owns, which noteErasures flags for rewriting. The second is
+// deltas and obsolete keys, which the purge method deletes.
 func (m *Manager) noteErasures() {
 	if m.cfg.Erasures == nil {
 		return
@@ -31,7 +33,8 @@ func (m *Manager) noteErasures() {
 	}
 }
 
-// purge deletes obsolete keys after the save that follows an erasure. If that must wait for a store's lag, it schedules an early reconcile instead.
+// purge deletes obsolete keys after the save that follows an erasure. If that must wait for a
+// store's lag, it schedules an early reconcile instead.
 func (m *Manager) purge(ctx context.Context, asked bool) {
 	for r := range roles {
 		if !m.unpurged[r] {

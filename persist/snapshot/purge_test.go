@@ -39,7 +39,8 @@ func (e *erasing) Join(s *segment.Segment) error {
 	return err
 }
 
-// Segment 0 has the name in a value of a node that has left, and segment 1 in this node's copy from a time when it owned the segment.
+// Segment 0 has the name in a value of a node that has left, and segment 1 in this node's copy from
+// a time when it owned the segment.
 func TestErasedDataLeavesOlderValues(t *testing.T) {
 	for name, lag := range map[string]time.Duration{"redis": 0, "kv": 75 * time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +84,8 @@ func TestErasedDataLeavesOlderValues(t *testing.T) {
 	}
 }
 
-// A node that has handed over all segments is still the only one that can replace its own values. It retries if the store fails.
+// A node that has handed over all segments is still the only one that can replace its own values.
+// It retries if the store fails.
 func TestFinishWithoutOwnedSegmentsWritesErasuresAndPendingSegments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis := newMemory("kv", 0), newMemory("redis", 0)

@@ -10,9 +10,11 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// reconcile takes over the values left in the stores by nodes that are gone and by earlier processes of this node, and this node's own values in the
-// fallback store. It copies nothing from store to store. It merges the values into the State, the next save writes the result under this node's keys, and
-// a later reconcile deletes the old keys. It reports whether the next save has something to write.
+// reconcile takes over the values left in the stores by nodes that are gone and by earlier
+// processes of this node, and this node's own values in the fallback store. It copies nothing from
+// store to store. It merges the values into the State, the next save writes the result under this
+// node's keys, and a later reconcile deletes the old keys. It reports whether the next save has
+// something to write.
 func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 	m.readChanges()
 	before := m.Stats()
@@ -83,7 +85,8 @@ func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err
 	return changed, m.deleteObsolete(ctx, r, listed, begin)
 }
 
-// forgetDeleted drops what the Manager remembers about other writers' keys that are no longer in the store's listing.
+// forgetDeleted drops what the Manager remembers about other writers' keys that are no longer in
+// the store's listing.
 func (m *Manager) forgetDeleted(r role, listed []persist.Entry) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -114,7 +117,8 @@ func (m *Manager) leftBehind(r role, listed []persist.Entry, now time.Time) map[
 // isResponsible reports whether this node must take over the values of segment i in store r.
 func (m *Manager) isResponsible(r role, i int) bool { return m.isLocal(r) || m.segments[i].owned }
 
-// isGone reports whether the writer of a key will never write again. It also records the time at which this was first noticed.
+// isGone reports whether the writer of a key will never write again. It also records the time at
+// which this was first noticed.
 func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool {
 	gone := k.Node == m.cfg.Node || !m.cfg.Current(k.Node, k.Writer)
 	m.stateMu.Lock()
@@ -130,8 +134,9 @@ func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool 
 	return gone
 }
 
-// takeOver flags a segment for rewriting if a departed writer's value was merged into the State after the segment was last stored. The new copy will
-// contain that value, so the old key can be deleted. It reports whether it flagged any segment.
+// takeOver flags a segment for rewriting if a departed writer's value was merged into the State
+// after the segment was last stored. The new copy will contain that value, so the old key can be
+// deleted. It reports whether it flagged any segment.
 func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -153,16 +158,18 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	return changed
 }
 
-// containsSince returns since when this node has stored a base that contains a foreign value from store r, and the deltas that were joined with it. The
-// caller holds Manager.stateMu.
+// containsSince returns since when this node has stored a base that contains a foreign value from
+// store r, and the deltas that were joined with it. The caller holds Manager.stateMu.
 func (s *segmentState) containsSince(f *foreignKey, r role) (at time.Time, ok bool) {
 	return s.copiedAfter(destination(r), max(f.joinedAt, s.deltaJoinedAt[r]))
 }
 
-// isAdoptable reports whether the key is known, its writer is gone, and its value was not found to be unusable. f may be nil.
+// isAdoptable reports whether the key is known, its writer is gone, and its value was not found to
+// be unusable. f may be nil.
 func (f *foreignKey) isAdoptable() bool { return f != nil && !f.gone.IsZero() && !f.unusable }
 
-// destination returns the store that must hold a copy of a value before the value may be deleted from store r.
+// destination returns the store that must hold a copy of a value before the value may be deleted
+// from store r.
 func destination(r role) role {
 	if r == disk {
 		return disk
@@ -170,7 +177,8 @@ func destination(r role) role {
 	return primary
 }
 
-// deleteObsolete deletes the keys that are no longer needed. If others will become obsolete later, it schedules a reconcile for that time.
+// deleteObsolete deletes the keys that are no longer needed. If others will become obsolete later,
+// it schedules a reconcile for that time.
 func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.Entry, begin time.Time) error {
 	var obsolete []persist.Entry
 	for _, e := range listed {
@@ -215,13 +223,16 @@ func (m *Manager) deleteKeys(ctx context.Context, r role, keys []persist.Entry) 
 	return err
 }
 
-// isObsolete reports whether a key may be deleted, and the earliest time at which the reconcile that deletes it may start. This node must have stored a
-// complete copy that contains the value, and that copy must be visible to all nodes, which takes the store's lag. In addition:
+// isObsolete reports whether a key may be deleted, and the earliest time at which the reconcile
+// that deletes it may start. This node must have stored a complete copy that contains the value,
+// and that copy must be visible to all nodes, which takes the store's lag. In addition:
 //
 //   - a key of this process must not belong to a complete copy
-//   - a key of another writer must have the version that was joined, and the writer must be gone for so long that the listing shows its last value.
+//   - a key of another writer must have the version that was joined, and the writer must be gone
+//     for so long that the listing shows its last value.
 //
-// Fallback and disk compare the version when they delete. Primary may not be able to, but then only the writer could have changed the value.
+// Fallback and disk compare the version when they delete. Primary may not be able to, but then only
+// the writer could have changed the value.
 func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time.Time, ok bool) {
 	i := m.index[[2]string{k.Prefix, k.Segment}]
 	s, to := &m.segments[i], destination(r)

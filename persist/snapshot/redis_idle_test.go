@@ -38,7 +38,8 @@ func countScripts(t *testing.T, servers []*redis.Server, f func()) (n int) {
 	return n
 }
 
-// An idle snapshot sends one command to each master. That is enough to notice a Redis that has all keys, but older values.
+// An idle snapshot sends one command to each master. That is enough to notice a Redis that has all
+// keys, but older values.
 func TestIdleSnapshotVerifiesRedisWithOneCommand(t *testing.T) {
 	options := redis.Options{Args: []string{"--enable-debug-command", "local"}}
 	for _, name := range []string{"primary", "fallback", "cluster"} {

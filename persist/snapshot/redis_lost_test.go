@@ -22,8 +22,9 @@ func openRedis(t *testing.T, url string, cluster bool) *redisstore.Store {
 	return r
 }
 
-// Only Redis has the data that KV did not accept. It loses that data between two saves, while no put fails and nothing changes. The next save must
-// notice the loss, and rewrite the data before it acknowledges anything. A restore by a new writer then finds everything.
+// Only Redis has the data that KV did not accept. It loses that data between two saves, while no
+// put fails and nothing changes. The next save must notice the loss, and rewrite the data before it
+// acknowledges anything. A restore by a new writer then finds everything.
 func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 	tier.Integration(t)
 	for name, c := range map[string]redisLoss{
@@ -80,7 +81,8 @@ func (c redisLoss) run(t *testing.T) {
 	}
 	c.lose(t, holder(t, servers), h)
 	err := h.save(t.Context(), c.asked)
-	// A dead connection may keep the store from being checked for a moment, so retry in that case. A loss that was noticed must be repaired at once.
+	// A dead connection may keep the store from being checked for a moment, so retry in that case.
+	// A loss that was noticed must be repaired at once.
 	for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "cannot be verified there") && time.Now().Before(until); {
 		time.Sleep(50 * time.Millisecond)
 		err = h.Snapshot(t.Context())
@@ -101,7 +103,8 @@ func (c redisLoss) run(t *testing.T) {
 	}
 }
 
-// killRedisForASave kills the server, checks that no snapshot is acknowledged while it is down, and restarts it.
+// killRedisForASave kills the server, checks that no snapshot is acknowledged while it is down, and
+// restarts it.
 func killRedisForASave(t *testing.T, s *redis.Server, h *Manager) {
 	s.Kill()
 	before := h.Stats().LastSnapshot

@@ -24,8 +24,9 @@ const (
 	logEvery     = time.Second // interval between log messages about the progress of a restore
 )
 
-// Restore reads all stores at the same time, and joins everything into the State. It returns when all have been read, or ctx has ended. The error
-// names the stores that were not read completely. Run reads these again, and also stores that may have shown old values. Call it once, before Run.
+// Restore reads all stores at the same time, and joins everything into the State. It returns when
+// all have been read, or ctx has ended. The error names the stores that were not read completely.
+// Run reads these again, and also stores that may have shown old values. Call it once, before Run.
 func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
 	return m.restore(ctx, func(r role) error { return m.readStore(ctx, r, func() {}) })
 }
@@ -79,9 +80,10 @@ func (m *Manager) reread(ctx context.Context) {
 	m.nextReread = next
 }
 
-// rereadAfter returns the pause before a store is read again. The pause is short at first, and grows to rereadLater. It stays short for a store that has
-// never been read, because strict limits may be waiting for its data. That exception does not apply to a store with a lag, such as KV, whose calls are rate
-// limited.
+// rereadAfter returns the pause before a store is read again. The pause is short at first, and
+// grows to rereadLater. It stays short for a store that has never been read, because strict limits
+// may be waiting for its data. That exception does not apply to a store with a lag, such as KV,
+// whose calls are rate limited.
 func (m *Manager) rereadAfter(t *target) time.Duration {
 	if time.Since(m.started) < rereadFor+rereadMargin || !t.wasRead && t.store.Lag() == 0 {
 		return rereadEvery
@@ -89,8 +91,9 @@ func (m *Manager) rereadAfter(t *target) time.Duration {
 	return m.about(rereadLater)
 }
 
-// makeWay is called repeatedly while a store is being reread, which can take minutes with KV's call budget. It lets a waiting Snapshot run, and then
-// runs a save if one is due. It does nothing for the disk, which is read quickly.
+// makeWay is called repeatedly while a store is being reread, which can take minutes with KV's call
+// budget. It lets a waiting Snapshot run, and then runs a save if one is due. It does nothing for
+// the disk, which is read quickly.
 func (m *Manager) makeWay(ctx context.Context, r role) {
 	if r == disk || ctx.Err() != nil {
 		return
@@ -104,8 +107,9 @@ func (m *Manager) makeWay(ctx context.Context, r role) {
 	}
 }
 
-// readStore merges the values of other writers in a store into the State. It skips the writers for which Config.Heard is true, and values that were already
-// merged. It runs the callback named between once after the listing, and again after each value.
+// readStore merges the values of other writers in a store into the State. It skips the writers for
+// which Config.Heard is true, and values that were already merged. It runs the callback named
+// between once after the listing, and again after each value.
 func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
@@ -129,8 +133,9 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	return err
 }
 
-// list returns the keys of all segments. A store with a lag, such as KV, limits its calls and belongs to the cluster, so one call lists the beginning that
-// the prefixes share. Other stores may hold many unrelated keys.
+// list returns the keys of all segments. A store with a lag, such as KV, limits its calls and
+// belongs to the cluster, so one call lists the beginning that the prefixes share. Other stores may
+// hold many unrelated keys.
 func (m *Manager) list(ctx context.Context, r role) (all []persist.Entry, err error) {
 	var prefixes []string
 	for _, spec := range m.cfg.Segments {
@@ -169,10 +174,12 @@ func commonPrefix(texts []string) (prefix string) {
 	return prefix
 }
 
-// fetch reads the chosen keys of a listing and merges their values into the State. After each value, it runs the callback named between.
+// fetch reads the chosen keys of a listing and merges their values into the State. After each
+// value, it runs the callback named between.
 //
-// A store with a lag may return an older base than it has listed, or none. The deltas that the listed version would hide are then needed after all.
-// So fetch reads those in a second call, and holds the old base back until then, because a chain is joined newest first.
+// A store with a lag may return an older base than it has listed, or none. The deltas that the
+// listed version would hide are then needed after all. So fetch reads those in a second call, and
+// holds the old base back until then, because a chain is joined newest first.
 func (m *Manager) fetch(ctx context.Context, r role, listed []persist.Entry, chosen func(persist.Entry) bool, between func()) error {
 	first := m.planReading(r, listed, chosen)
 	held, err := m.get(ctx, r, first, between)
@@ -203,7 +210,8 @@ func (m *Manager) fetch(ctx context.Context, r role, listed []persist.Entry, cho
 	return nil
 }
 
-// get reads the keys of a plan and joins their values. It returns the values of chains that are older than listed instead.
+// get reads the keys of a plan and joins their values. It returns the values of chains that are
+// older than listed instead.
 func (m *Manager) get(ctx context.Context, r role, plan reading, between func()) (old map[string]persist.Value, err error) {
 	if len(plan.keys) == 0 {
 		return nil, nil
@@ -233,8 +241,8 @@ func sequenceOf(v persist.Value) uint64 {
 	return s.Sequence
 }
 
-// join merges a stored value into the State. If the value is unusable, it is logged and passed to Config.SetAside instead. l is zero unless the value
-// belongs to a chain.
+// join merges a stored value into the State. If the value is unusable, it is logged and passed to
+// Config.SetAside instead. l is zero unless the value belongs to a chain.
 func (m *Manager) join(r role, v persist.Value, l link) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -278,7 +286,8 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 	m.segments[i].found = true
 }
 
-// open decodes a value, and checks that it belongs under its key. If the value is unusable, reason is the label to count it under in the statistics.
+// open decodes a value, and checks that it belongs under its key. If the value is unusable, reason
+// is the label to count it under in the statistics.
 func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason string, err error) {
 	i, k, err := m.parse(v.Key)
 	if err != nil {
@@ -298,7 +307,8 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 	return i, s, "", nil
 }
 
-// countJoined counts a value that was merged into the State, and logs the progress. The parameter first is true for the first value of a segment.
+// countJoined counts a value that was merged into the State, and logs the progress. The parameter
+// first is true for the first value of a segment.
 func (m *Manager) countJoined(r role, s *segment.Segment, bytes int, first bool) {
 	var found persist.Restored
 	m.updateStats(func(st *persist.Stats) {
@@ -337,8 +347,8 @@ func (m *Manager) isOwn(k segment.Key) bool {
 	return k.Node == m.cfg.Node && k.Writer == m.cfg.Writer
 }
 
-// isJoined reports whether this version of a value, or a newer one, was already merged into the State or found unusable. It returns false if the listing
-// has no version, so that the value is read.
+// isJoined reports whether this version of a value, or a newer one, was already merged into the
+// State or found unusable. It returns false if the listing has no version, so that the value is read.
 func (m *Manager) isJoined(r role, e persist.Entry) bool {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()

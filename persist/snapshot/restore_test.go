@@ -66,7 +66,8 @@ func TestRestoreIsTheJoinOfAllStores(t *testing.T) {
 	})
 }
 
-// After a restart within KV's lag, the listing at first does not show the key, and then shows its old value.
+// After a restart within KV's lag, the listing at first does not show the key, and then shows its
+// old value.
 func TestRestoreReadsOnUntilTheStoreHasShownItsNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -217,8 +218,8 @@ func TestAStopInTheFirstSaveLeavesNothingOld(t *testing.T) {
 	})
 }
 
-// A key that an earlier release stored may now belong to a different segment. The file that it was in must still be removed, because it may hold data
-// that must not stay on disk.
+// A key that an earlier release stored may now belong to a different segment. The file that it was
+// in must still be removed, because it may hold data that must not stay on disk.
 func TestAFileWhoseEntriesHaveMovedLeavesTheDisk(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -246,8 +247,8 @@ func TestAFileWhoseEntriesHaveMovedLeavesTheDisk(t *testing.T) {
 	}
 }
 
-// Config.Heard is true for a writer whose state arrives by gossip. Its values are not read, however often KV is reread. Once that writer is gone, the
-// segment's owner adopts its newest value.
+// Config.Heard is true for a writer whose state arrives by gossip. Its values are not read, however
+// often KV is reread. Once that writer is gone, the segment's owner adopts its newest value.
 func TestWhatIsHeardIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -295,7 +296,8 @@ func (s slowly) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	return nil
 }
 
-// Rereading a store can take long because of its call budget. Saves and snapshots do not wait for the reread to finish, and do not starve it.
+// Rereading a store can take long because of its call budget. Saves and snapshots do not wait for
+// the reread to finish, and do not starve it.
 func TestReadingOnStarvesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -341,7 +343,8 @@ func TestReadingOnStarvesNobody(t *testing.T) {
 	})
 }
 
-// Each call counts against KV's limit. The key of a later release's prefix must not be reported as unusable.
+// Each call counts against KV's limit. The key of a later release's prefix must not be reported as
+// unusable.
 func TestAStoreWithALagIsListedInOneCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis := newMemory("kv", time.Minute), newMemory("redis", 0)

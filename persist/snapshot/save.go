@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// Run saves changes every Config.Every, reconciles, and rereads the stores that may have returned stale values to Restore. It returns when ctx ends,
-// and keeps running when stores fail. Call it once, after Restore.
+// Run saves changes every Config.Every, reconciles, and rereads the stores that may have returned
+// stale values to Restore. It returns when ctx ends, and keeps running when stores fail. Call it
+// once, after Restore.
 func (m *Manager) Run(ctx context.Context) {
 	if m.acquire(ctx) != nil {
 		return
@@ -42,8 +43,8 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// work runs the most overdue of three tasks: a save, a reread or a reconcile. It runs only one, because a store may hang in each, and a Snapshot
-// should not have to wait for all three.
+// work runs the most overdue of three tasks: a save, a reread or a reconcile. It runs only one,
+// because a store may hang in each, and a Snapshot should not have to wait for all three.
 func (m *Manager) work(ctx context.Context) {
 	switch {
 	case !m.nextSave.After(m.nextReread) && !m.nextSave.After(m.nextReconcile):
@@ -61,9 +62,10 @@ func (m *Manager) work(ctx context.Context) {
 	}
 }
 
-// Snapshot saves the state now. If it returns nil, all changes made before the call are stored. It may be called at any time, and first waits for the task
-// that Run is working on. If ctx has a deadline, the primary store gets only half of the time, so that the fallback store can still be tried if the primary
-// one hangs.
+// Snapshot saves the state now. If it returns nil, all changes made before the call are stored. It
+// may be called at any time, and first waits for the task that Run is working on. If ctx has a
+// deadline, the primary store gets only half of the time, so that the fallback store can still be
+// tried if the primary one hangs.
 func (m *Manager) Snapshot(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: snapshot: %w", err)
@@ -73,7 +75,8 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 	return m.save(urgentFrom(ctx, time.Now()), true)
 }
 
-// save writes to each store the segments that it lacks or has lost. The parameter asked is true if a caller is waiting for the snapshot.
+// save writes to each store the segments that it lacks or has lost. The parameter asked is true if
+// a caller is waiting for the snapshot.
 func (m *Manager) save(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	ctx = m.dueAt(ctx, begin)
@@ -102,8 +105,9 @@ func (m *Manager) save(ctx context.Context, asked bool) error {
 	return nil
 }
 
-// checkpoint calls Config.Checkpoint. The caller must call the returned function after it has written and checked the stores, and pass the error of
-// the check. That function confirms the checkpoint if all changes are stored.
+// checkpoint calls Config.Checkpoint. The caller must call the returned function after it has
+// written and checked the stores, and pass the error of the check. That function confirms the
+// checkpoint if all changes are stored.
 func (m *Manager) checkpoint() func(unsure error) {
 	saved := func() {}
 	if m.cfg.Checkpoint != nil {
@@ -126,7 +130,8 @@ func (m *Manager) checkpoint() func(unsure error) {
 	}
 }
 
-// writeChanges is like writeAll, but writes deltas where it can. If a store does not take its delta, the segments are written whole in the same save.
+// writeChanges is like writeAll, but writes deltas where it can. If a store does not take its
+// delta, the segments are written whole in the same save.
 func (m *Manager) writeChanges(ctx context.Context, asked bool) error {
 	jobs := m.planDeltas(m.plan(time.Now(), asked))
 	if err := m.writeJobs(ctx, jobs, asked); err != nil {
@@ -170,8 +175,9 @@ func (m *Manager) readChanges() {
 	}
 }
 
-// result updates the statistics after a save, whose start time is the parameter begin. It returns an error if a segment that this node owns is not stored.
-// Otherwise it returns the parameter unsure, which is the error from checkStores.
+// result updates the statistics after a save, whose start time is the parameter begin. It returns
+// an error if a segment that this node owns is not stored. Otherwise it returns the parameter
+// unsure, which is the error from checkStores.
 func (m *Manager) result(begin time.Time, unsure error) error {
 	pending := 0
 	unstored := 0
@@ -218,8 +224,9 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
 }
 
-// trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired deltas, and until that has succeeded, the values of earlier runs of
-// this node. Otherwise a node in a crash loop would fill its disk.
+// trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired
+// deltas, and until that has succeeded, the values of earlier runs of this node. Otherwise a node
+// in a crash loop would fill its disk.
 func (m *Manager) trimLocal(ctx context.Context) {
 	isDone := true
 	for r := range roles {

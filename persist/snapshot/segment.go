@@ -16,7 +16,8 @@ type segmentState struct {
 	copies  [roles]storedCopy // newest complete copy in each store; the fallback copy may have some or all parts in primary
 	rewrite [roles]bool       // the segment must be written to the store even if it has not changed
 
-	// earlier is two of the copies that primary had before, the older first. A segment that keeps changing never has a newest copy that all nodes can see.
+	// earlier is two of the copies that primary had before, the older first. A segment that keeps
+	// changing never has a newest copy that all nodes can see.
 	earlier [2]storedCopy
 
 	mayHoldErased bool // the copy in primary is older than an erasure: it is updated even if this node does not own the segment any more
@@ -32,7 +33,8 @@ type segmentState struct {
 	deltaJoinedAt      [roles]uint64 // like foreignKey.joinedAt, for the last delta from each store; guarded by Manager.stateMu
 }
 
-// storedCopy is a segment as it was packed once. It may consist of several parts. The zero value is a copy of an empty segment.
+// storedCopy is a segment as it was packed once. It may consist of several parts. The zero value is
+// a copy of an empty segment.
 type storedCopy struct {
 	change      uint64 // the copy, with the deltas that follow it, has all changes up to this one
 	first, last uint64 // lowest and highest sequence number of the parts; 0 if there are none
@@ -50,7 +52,8 @@ func (s *segmentState) replaceCopy(r role, c storedCopy, lag time.Duration) {
 	s.copies[r], s.rewrite[r] = c, false
 }
 
-// copiedAfter returns when store r got the oldest known copy whose values all have a sequence number above the given one.
+// copiedAfter returns when store r got the oldest known copy whose values all have a sequence
+// number above the given one.
 func (s *segmentState) copiedAfter(r role, sequence uint64) (at time.Time, ok bool) {
 	if s.copies[r].first <= sequence {
 		return at, false
@@ -88,8 +91,9 @@ func (s *segmentState) isBehind(r role) bool {
 	return s.family != nil && s.family.chains[r].behind()&s.bit != 0
 }
 
-// partNumbers returns numbers for the n parts of a new copy. A single part may replace a single part, which is atomic. Several parts must not
-// overwrite a complete copy: entries move between parts, so a crash in the middle would leave a mixture. Blocked numbers are not used either.
+// partNumbers returns numbers for the n parts of a new copy. A single part may replace a single
+// part, which is atomic. Several parts must not overwrite a complete copy: entries move between
+// parts, so a crash in the middle would leave a mixture. Blocked numbers are not used either.
 func (s *segmentState) partNumbers(n int, now time.Time) []int {
 	s.unblock(now)
 	free := func(p int) bool {
@@ -116,8 +120,8 @@ func (s *segmentState) partNumbers(n int, now time.Time) []int {
 	return parts
 }
 
-// block keeps a part number from being used, because a write or a delete that got no answer may still be applied. In a store without versions,
-// it would replace a newer value.
+// block keeps a part number from being used, because a write or a delete that got no answer may
+// still be applied. In a store without versions, it would replace a newer value.
 func (s *segmentState) block(part int, now time.Time) {
 	if s.blocked == nil {
 		s.blocked = map[int]time.Time{}

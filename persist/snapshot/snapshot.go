@@ -12,21 +12,25 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// State is what is saved. It is divided into segments, which have the numbers of Config.Segments. Only one goroutine at a time calls it. The
-// Manager holds a lock then, so a State must not call the Manager.
+// State is what is saved. It is divided into segments, which have the numbers of Config.Segments.
+// Only one goroutine at a time calls it. The Manager holds a lock then, so a State must not call
+// the Manager.
 type State interface {
-	// Changes appends to dst the number of each segment's newest change, or 0 for a segment that has been empty since the start. A later Pack includes
-	// all changes up to that number. A Join that modifies a segment counts as a change.
+	// Changes appends to dst the number of each segment's newest change, or 0 for a segment that
+	// has been empty since the start. A later Pack includes all changes up to that number. A Join
+	// that modifies a segment counts as a change.
 	Changes(dst []uint64) []uint64
 	// Owns reports whether this node writes the segment to shared stores.
 	Owns(segment int) bool
-	// Pack calls emit with the payloads of the given segments, in any order. An empty segment has no payload, and a segment larger than
-	// segment.MaxPayload has several. emit does not retain the payload. If emit returns an error, Pack stops and returns it unchanged.
+	// Pack calls emit with the payloads of the given segments, in any order. An empty segment has
+	// no payload, and a segment larger than segment.MaxPayload has several. emit does not retain
+	// the payload. If emit returns an error, Pack stops and returns it unchanged.
 	Pack(ctx context.Context, segments []int, emit func(segment int, payload []byte) error) error
 	// Clock returns what goes into each segment as its Clock. It is called after each Pack.
 	Clock() []byte
-	// Join merges a stored segment into the state. It is idempotent, and the order of calls does not matter. The clock must be merged even if the
-	// payload is empty. An error means that the segment is permanently unusable. Join must not retain any part of s.
+	// Join merges a stored segment into the state. It is idempotent, and the order of calls does
+	// not matter. The clock must be merged even if the payload is empty. An error means that the
+	// segment is permanently unusable. Join must not retain any part of s.
 	Join(s *segment.Segment) error
 }
 
@@ -52,27 +56,33 @@ type Config struct {
 	ReconcileEvery time.Duration // interval between reconciles; one runs sooner after a failure
 
 	State State
-	// Current reports whether a writer may still write, that is, whether it is the newest process of a member, reachable or not. The values of all other
-	// writers are taken over: merged into the State, stored under this node's keys, and deleted. Earlier processes of this node never count as current.
+	// Current reports whether a writer may still write, that is, whether it is the newest process
+	// of a member, reachable or not. The values of all other writers are taken over: merged into
+	// the State, stored under this node's keys, and deleted. Earlier processes of this node never
+	// count as current.
 	Current func(node string, writer uint64) bool
 
-	// Heard reports whether this node receives a writer's state directly from that writer, or will once a partition ends. The values of such a writer
-	// are not read from the stores.
+	// Heard reports whether this node receives a writer's state directly from that writer, or will
+	// once a partition ends. The values of such a writer are not read from the stores.
 	Heard func(node string, writer uint64) bool
 
-	// Checkpoint, if not nil, is called before each save reads the State. The function that it returns is called once a restart would recover
-	// everything that the State held at that time. That means all segments in Disk or, without a Disk, the segments that this node owns in the other
-	// stores.
+	// Checkpoint, if not nil, is called before each save reads the State. The function that it
+	// returns is called once a restart would recover everything that the State held at that time.
+	// That means all segments in Disk or, without a Disk, the segments that this node owns in the
+	// other stores.
 	Checkpoint func() (saved func())
 
-	// Erasures, if not nil, returns a number that changes after data was erased from the State. Older values that may have it are then removed early.
+	// Erasures, if not nil, returns a number that changes after data was erased from the State.
+	// Older values that may have it are then removed early.
 	Erasures func() uint64
 
-	// Observe is called after each call of a store. The result is "ok", "partial" or the text of a persist.Kind.
+	// Observe is called after each call of a store. The result is "ok", "partial" or the text of a
+	// persist.Kind.
 	Observe func(store, op, result string, took time.Duration)
 	// SetAside is called with each unusable stored value, so that it can be kept for inspection.
 	SetAside func(key string, data []byte, why error)
-	// Missing, if not nil, is called once for each value that a store lacks, although a delta in it shows that the value was written.
+	// Missing, if not nil, is called once for each value that a store lacks, although a delta in it
+	// shows that the value was written.
 	Missing func(store, what string)
 	Logger  *slog.Logger
 }
@@ -86,7 +96,8 @@ type Manager struct {
 	deltas   DeltaState // Config.State, or nil if that has no deltas
 	families []*family
 
-	// token is a lock whose acquisition can be canceled by a context. Its holder may call the stores, and owns the fields down to nextReread.
+	// token is a lock whose acquisition can be canceled by a context. Its holder may call the
+	// stores, and owns the fields down to nextReread.
 	token        chan struct{}
 	sequence     uint64 // sequence number of the newest value
 	segments     []segmentState

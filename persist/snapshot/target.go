@@ -69,13 +69,14 @@ type foreignKey struct {
 	damaged  bool // it is unusable because it is corrupt
 }
 
-// has reports whether the listed version of the value, or a newer one, was joined or found unusable. If the listing has no version, a usable value has to
-// be read again. f may be nil.
+// has reports whether the listed version of the value, or a newer one, was joined or found
+// unusable. If the listing has no version, a usable value has to be read again. f may be nil.
 func (f *foreignKey) has(e persist.Entry) bool {
 	return f != nil && f.version >= e.Version && (e.Version != 0 || f.unusable)
 }
 
-// getOrCreate returns the record for a foreign key. Beyond maxForeign keys, a new record is returned but not kept. The caller holds Manager.stateMu.
+// getOrCreate returns the record for a foreign key. Beyond maxForeign keys, a new record is
+// returned but not kept. The caller holds Manager.stateMu.
 func (t *target) getOrCreate(key string) *foreignKey {
 	f := t.foreign[key]
 	if f == nil {
@@ -98,7 +99,8 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	}
 }
 
-// ready reports whether the store may be written to now. If the parameter asked is true, a caller is waiting for a snapshot, and the backoff is ignored.
+// ready reports whether the store may be written to now. If the parameter asked is true, a caller
+// is waiting for a snapshot, and the backoff is ignored.
 func (t *target) ready(now time.Time, asked bool) bool {
 	return t != nil && !now.Before(t.pausedUntil) && (asked || !now.Before(t.nextPut))
 }
@@ -114,7 +116,8 @@ func (t *target) problem(now time.Time) error {
 	return t.lastErr
 }
 
-// call runs the store operation f with a timeout. If the store has asked for a pause that has not ended, it returns an error instead.
+// call runs the store operation f with a timeout. If the store has asked for a pause that has not
+// ended, it returns an error instead.
 func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Context, persist.Store) error) error {
 	t := m.targets[r]
 	if time.Now().Before(t.pausedUntil) {
@@ -135,8 +138,9 @@ func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Co
 	return err
 }
 
-// noteHealth updates persist.StoreStats.Failing after a call. A store that can be read may still reject writes, so only a write ends a failure of
-// writes. But nothing is written to a fallback that is not in use, so any call will do there.
+// noteHealth updates persist.StoreStats.Failing after a call. A store that can be read may still
+// reject writes, so only a write ends a failure of writes. But nothing is written to a fallback
+// that is not in use, so any call will do there.
 func (m *Manager) noteHealth(r role, op string, err error) {
 	t := m.targets[r]
 	m.updateStats(func(s *persist.Stats) {
@@ -158,7 +162,8 @@ func (m *Manager) noteHealth(r role, op string, err error) {
 	})
 }
 
-// longestPause returns the store error in err that requests the longest pause, or nil if err contains no store error.
+// longestPause returns the store error in err that requests the longest pause, or nil if err
+// contains no store error.
 func longestPause(err error) (e *persist.Error) {
 	var partial *persist.Partial
 	if !errors.As(err, &partial) {
@@ -184,7 +189,8 @@ func resultOf(err error) string {
 	return persist.KindOf(err).String()
 }
 
-// noteResult updates the store's health and backoff after a Put, and logs when the store starts to fail or recovers.
+// noteResult updates the store's health and backoff after a Put, and logs when the store starts to
+// fail or recovers.
 func (m *Manager) noteResult(r role, err error) {
 	t := m.targets[r]
 	if err == nil {
@@ -221,11 +227,13 @@ func (m *Manager) reconcileBy(at time.Time) {
 	}
 }
 
-// jitter returns a random duration between 0 and d. It depends only on the writer, which is random, and the current second, so tests can repeat it.
+// jitter returns a random duration between 0 and d. It depends only on the writer, which is random,
+// and the current second, so tests can repeat it.
 func (m *Manager) jitter(d time.Duration) time.Duration {
 	random := rand.New(rand.NewPCG(m.cfg.Writer, uint64(time.Now().Unix())))
 	return time.Duration(random.Int64N(int64(d) + 1))
 }
 
-// about returns d plus or minus up to 10%, so that nodes that started together do not keep calling a store at the same time.
+// about returns d plus or minus up to 10%, so that nodes that started together do not keep calling
+// a store at the same time.
 func (m *Manager) about(d time.Duration) time.Duration { return d - d/10 + m.jitter(d/5) }

@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// The backoff for a failing store doubles up to a limit. After an error that an operator must fix, it is at least a minute.
+// The backoff for a failing store doubles up to a limit. After an error that an operator must fix,
+// it is at least a minute.
 func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 	for _, c := range []struct {
 		kind  persist.Kind
@@ -55,7 +56,8 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 	}
 }
 
-// checkBackoff reports one failure for each element of waits, and checks that the store is then left alone for about that long.
+// checkBackoff reports one failure for each element of waits, and checks that the store is then
+// left alone for about that long.
 func checkBackoff(t *testing.T, h *Manager, r role, kind persist.Kind, waits []time.Duration) {
 	t.Helper()
 	store := h.targets[r]

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// deltaToy is a toy whose segments are one family. The payload of a delta is a list with an object for each segment.
+// deltaToy is a toy whose segments are one family. The payload of a delta is a list with an object
+// for each segment.
 type deltaToy struct {
 	*toy
 	count     int // of segments
@@ -92,7 +93,8 @@ func (y *toy) joinDelta(s *segment.Segment, segments uint64) error {
 	return nil
 }
 
-// joinAll joins the values of one store. Like a restore, it takes from a delta only the segments whose base is there.
+// joinAll joins the values of one store. Like a restore, it takes from a delta only the segments
+// whose base is there.
 func (y *toy) joinAll(values map[string]persist.Value) {
 	var deltas []*segment.Segment
 	bases := map[uint64]uint64{} // by writer
@@ -113,7 +115,8 @@ func (y *toy) joinAll(values map[string]persist.Value) {
 	}
 }
 
-// staleContent returns what the store held its lag ago. It also returns the least that a reader can get now, who sees old bases and the present deltas.
+// staleContent returns what the store held its lag ago. It also returns the least that a reader can
+// get now, who sees old bases and the present deltas.
 func (m *memory) staleContent() (then, worst content) {
 	m.mu.Lock()
 	old, mixed := map[string]persist.Value{}, map[string]persist.Value{}

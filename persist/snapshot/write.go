@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// write packs the jobs and stores them, first on disk and then in the primary store. Whatever that store does not accept goes to the fallback store. While
-// the primary store is failing and no caller is waiting, the fallback store comes first, and the primary one is probed with one segment.
+// write packs the jobs and stores them, first on disk and then in the primary store. Whatever that
+// store does not accept goes to the fallback store. While the primary store is failing and no
+// caller is waiting, the fallback store comes first, and the primary one is probed with one segment.
 func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 	err := m.pack(ctx, jobs)
 	if errors.Is(err, errTooLarge) {
@@ -46,8 +47,9 @@ func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 	return ctx.Err()
 }
 
-// tryPrimary probes a failed primary with one segment, and sends the others if that succeeds. Primary counts as recovered only if the second Put
-// succeeds too. It may have failed because of the load, and would otherwise get the full load again in every save.
+// tryPrimary probes a failed primary with one segment, and sends the others if that succeeds.
+// Primary counts as recovered only if the second Put succeeds too. It may have failed because of
+// the load, and would otherwise get the full load again in every save.
 func (m *Manager) tryPrimary(ctx context.Context, jobs []*job) {
 	for i, j := range jobs {
 		if !j.wanted[primary] || len(j.parts) == 0 {
@@ -71,8 +73,8 @@ func (m *Manager) store(ctx context.Context, r role, jobs []*job) {
 	}
 }
 
-// put writes the parts of jobs that store r still lacks, in one call. It returns false if it made no call. The error is nil if at least one part was
-// stored.
+// put writes the parts of jobs that store r still lacks, in one call. It returns false if it made
+// no call. The error is nil if at least one part was stored.
 func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, err error) {
 	if !m.targets[r].ready(time.Now(), true) || m.finishing != nil && m.finishing[r] {
 		return false, nil // the store is not configured, or has requested a pause or failed since the plan was made
@@ -101,7 +103,8 @@ func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, er
 	return true, err
 }
 
-// noteStored records which parts a Put has stored. It returns nil if at least one was stored, and otherwise err.
+// noteStored records which parts a Put has stored. It returns nil if at least one was stored, and
+// otherwise err.
 func (m *Manager) noteStored(r role, parts []*part, err error) error {
 	var partial *persist.Partial
 	isPartial := errors.As(err, &partial)
@@ -131,8 +134,9 @@ func (m *Manager) noteStored(r role, parts []*part, err error) error {
 	return err
 }
 
-// withDeadline returns the context for a Put of size bytes to store r. If ctx has a deadline, half of the remaining time is reserved for fallback.
-// During Finish, each Put gets a fixed timeout instead, so that a hung store cannot block the shutdown.
+// withDeadline returns the context for a Put of size bytes to store r. If ctx has a deadline, half
+// of the remaining time is reserved for fallback. During Finish, each Put gets a fixed timeout
+// instead, so that a hung store cannot block the shutdown.
 func (m *Manager) withDeadline(ctx context.Context, r role, size int) (context.Context, context.CancelFunc) {
 	if m.finishing != nil {
 		return context.WithTimeout(ctx, finishCall+2*time.Second*time.Duration(size>>20))
@@ -180,7 +184,8 @@ func (m *Manager) record(j *job) {
 	}
 }
 
-// recordRefusals records which stores have rejected a part, so that the same content is not sent to them again.
+// recordRefusals records which stores have rejected a part, so that the same content is not sent to
+// them again.
 func (m *Manager) recordRefusals(j *job, p *part) {
 	s := &m.segments[j.segment]
 	for r := range roles {

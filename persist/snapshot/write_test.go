@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// The primary store fails under load: it accepts one segment, but not all of them. It must keep counting as failed, so each save probes it with a single
-// segment.
+// The primary store fails under load: it accepts one segment, but not all of them. It must keep
+// counting as failed, so each save probes it with a single segment.
 func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -59,7 +59,8 @@ func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 	})
 }
 
-// A segment's clock must not be older than its payload. A restored bucket that is ahead of the clock would get no refill for a while.
+// A segment's clock must not be older than its payload. A restored bucket that is ahead of the
+// clock would get no refill for a while.
 func TestASegmentHasAClockThatIsNotOlder(t *testing.T) {
 	kv := newMemory("kv", 0)
 	if err := mustNew(t, toyConfig(fullToy(), kv, nil, nil)).Snapshot(t.Context()); err != nil {
@@ -72,7 +73,8 @@ func TestASegmentHasAClockThatIsNotOlder(t *testing.T) {
 	}
 }
 
-// A store that accepts only some segments counts as working. The other segments go to fallback, and the accepted ones are counted.
+// A store that accepts only some segments counts as working. The other segments go to fallback, and
+// the accepted ones are counted.
 func TestAPartialPut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()

@@ -23,8 +23,9 @@ const gateway = "10.244.0.1" // the address of the bridge between the pods, wher
 // imageEnvironment is that of the shipped Containerfile.
 var imageEnvironment = []string{"PATH=/usr/bin", "OPENCLAW_HTTP=:8080", "OPENCLAW_GRPC=:8081", "OPENCLAW_DATA_DIR=/var/lib/openclaw-edge"}
 
-// kubernetes is a real control plane with CoreDNS, and a kubelet. Its namespace default enforces the Pod Security level restricted, and a
-// ResourceQuota. With the real kubelet and its stand-in alike, kubectl exec works, and dir keeps the nodes' logs as POD*.log.
+// kubernetes is a real control plane with CoreDNS, and a kubelet. Its namespace default enforces
+// the Pod Security level restricted, and a ResourceQuota. With the real kubelet and its stand-in
+// alike, kubectl exec works, and dir keeps the nodes' logs as POD*.log.
 type kubernetes struct {
 	*testing.T
 	dir string // is not removed by the test itself, because it has mounts
@@ -33,7 +34,8 @@ type kubernetes struct {
 	dialService func(context.Context) (net.Conn, error)
 }
 
-// startKubernetes needs a test that isolate has started. images maps the name of each image to its program.
+// startKubernetes needs a test that isolate has started. images maps the name of each image to its
+// program.
 func startKubernetes(t *testing.T, images map[string]string) *kubernetes {
 	t.Helper()
 	k, token := &kubernetes{T: t, dir: os.TempDir()}, rand.Text()
@@ -91,7 +93,8 @@ func startKubernetes(t *testing.T, images map[string]string) *kubernetes {
 	return k
 }
 
-// createVolumes offers empty directories of root. They are local volumes, because a kubelet applies fsGroup to those, as to a cloud's disks.
+// createVolumes offers empty directories of root. They are local volumes, because a kubelet applies
+// fsGroup to those, as to a cloud's disks.
 func (k *kubernetes) createVolumes() {
 	anywhere := []core.NodeSelectorTerm{{MatchExpressions: []core.NodeSelectorRequirement{{Key: core.LabelHostname, Operator: core.NodeSelectorOpExists}}}}
 	for i := range 12 {
@@ -107,7 +110,8 @@ func (k *kubernetes) createVolumes() {
 	}
 }
 
-// imageRoot returns a new directory with the layout of the shipped image. It also has the program's libraries, for a build with cgo.
+// imageRoot returns a new directory with the layout of the shipped image. It also has the program's
+// libraries, for a build with cgo.
 func (k *kubernetes) imageRoot(program string) string {
 	return k.sh(`root=$(mktemp -d); chmod 755 $root
 		install -D -t $root/usr/bin $1; install -d -o 65532 -g 65532 $root/var/lib/openclaw-edge

@@ -107,8 +107,9 @@ func (r *release) token() string {
 	return string(secret.Data["OPENCLAW_API_TOKEN"])
 }
 
-// connection is kept until a response says Connection: close. Unlike Go's client, it neither watches an idle connection nor repeats a request,
-// so a node that closes it unannounced always fails a call, and not only in a rare race.
+// connection is kept until a response says Connection: close. Unlike Go's client, it neither
+// watches an idle connection nor repeats a request, so a node that closes it unannounced always
+// fails a call, and not only in a rare race.
 type connection struct {
 	dial func(context.Context) (net.Conn, error)
 	conn net.Conn

@@ -18,7 +18,8 @@ const (
 	kubeletFlag  = "TESTNET_KUBELET" // real or stand-in; by default, the real one where the machine allows it
 )
 
-// isolate runs the calling test again in new namespaces, which end with it. It reports whether the caller is that run.
+// isolate runs the calling test again in new namespaces, which end with it. It reports whether the
+// caller is that run.
 func isolate(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(isolatedFlag) != "" {
@@ -49,7 +50,8 @@ func isolate(t *testing.T) bool {
 	return false
 }
 
-// chooseKubelet returns the value of kubeletFlag for the isolated run, and the cgroups that it must enter.
+// chooseKubelet returns the value of kubeletFlag for the isolated run, and the cgroups that it must
+// enter.
 func chooseKubelet(t *testing.T) (kind string, cgroups []string) {
 	t.Helper()
 	wanted := os.Getenv(kubeletFlag)
@@ -88,7 +90,8 @@ func createCgroups(t *testing.T) (groups []string, err error) {
 		groups = append(groups, filepath.Join("/sys/fs/cgroup", hierarchy[1], hierarchy[2], name))
 	}
 	removeAfterwards(t, groups)
-	// The cluster gets the CPU weight of its eight daemons. With that of one process, probes time out on a busy machine.
+	// The cluster gets the CPU weight of its eight daemons. With that of one process, probes time
+	// out on a busy machine.
 	const script = `for group; do
 		mkdir $group; cd $group
 		[ ! -e cpuset.cpus ] || { cat ../cpuset.cpus >cpuset.cpus; cat ../cpuset.mems >cpuset.mems; }
@@ -100,8 +103,9 @@ func createCgroups(t *testing.T) (groups []string, err error) {
 	return groups, nil
 }
 
-// removeAfterwards removes cgroups when the test ends. Unlike namespaces, they outlive their processes, and a test that is killed or times
-// out runs no cleanup. So a process in a session of its own does it, as soon as its standard input is closed.
+// removeAfterwards removes cgroups when the test ends. Unlike namespaces, they outlive their
+// processes, and a test that is killed or times out runs no cleanup. So a process in a session of
+// its own does it, as soon as its standard input is closed.
 func removeAfterwards(t *testing.T, groups []string) {
 	t.Helper()
 	const script = `trap '' HUP INT TERM; cat

@@ -40,7 +40,8 @@ func findRealKubelet() (plugins string, err error) {
 	return plugins, nil
 }
 
-// hideMachine replaces everything that the kubelet, containerd and kube-proxy would otherwise change for the whole machine.
+// hideMachine replaces everything that the kubelet, containerd and kube-proxy would otherwise
+// change for the whole machine.
 func (k *kubernetes) hideMachine() {
 	k.sh(`[ $PPID = 1 ] # only in the namespaces of isolate
 		echo machine >/proc/sys/kernel/hostname
@@ -76,7 +77,8 @@ disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.
   disable_apparmor = true
   cni = {bin_dir = %q, conf_dir = %q}`
 
-	// Eviction and the collection of images are off, because both would react to the whole machine's disk and memory.
+	// Eviction and the collection of images are off, because both would react to the whole
+	// machine's disk and memory.
 	kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
@@ -144,7 +146,8 @@ func (l *realKubelet) importImage(name, root string, entrypoint ...string) {
 		tar -c * | ctr -n k8s.io images import -`, name, root, runtime.GOARCH, string(config))
 }
 
-// keepLogs links the nodes' logs into the cluster's directory, because the kubelet deletes them with their pods.
+// keepLogs links the nodes' logs into the cluster's directory, because the kubelet deletes them
+// with their pods.
 func (l *realKubelet) keepLogs() {
 	for ; l.Context().Err() == nil; time.Sleep(500 * time.Millisecond) {
 		logs, _ := filepath.Glob(l.dir + "/log/pods/default_openclaw-edge-?_*/*/*.log")
@@ -155,7 +158,8 @@ func (l *realKubelet) keepLogs() {
 	}
 }
 
-// dial opens a socket in the customers' pod, so its packets take the same path as those of a program there.
+// dial opens a socket in the customers' pod, so its packets take the same path as those of a
+// program there.
 func (l *realKubelet) dial(ctx context.Context) (conn net.Conn, err error) {
 	service, err := l.api.Services("default").Get(ctx, "openclaw-edge", meta.GetOptions{})
 	if err != nil {

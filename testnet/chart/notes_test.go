@@ -12,7 +12,8 @@ import (
 	"helm.sh/helm/v3/pkg/engine"
 )
 
-// renderNotes returns what Helm prints for the values, or why it refuses them. The cluster has no List, like a user without that right.
+// renderNotes returns what Helm prints for the values, or why it refuses them. The cluster has no
+// List, like a user without that right.
 func renderNotes(t *testing.T, text string, before objects) (string, error) {
 	t.Helper()
 	c := load(t)

@@ -23,16 +23,18 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// standIn replaces the kubelets of five machines and kube-proxy, where the real ones cannot run. It gives a pod a network namespace, a
-// read-only root with only the program, its user, volumes, environment, readiness probe and preStop delay. It runs only the first container,
-// and never restarts it.
+// standIn replaces the kubelets of five machines and kube-proxy, where the real ones cannot run. It
+// gives a pod a network namespace, a read-only root with only the program, its user, volumes,
+// environment, readiness probe and preStop delay. It runs only the first container, and never
+// restarts it.
 type standIn struct {
 	*kubernetes
 	images    map[string]string // the root directory of each
 	sandboxes sync.Map          // *sandbox by pod name
 }
 
-// kubectlExec starts a script in front of kubectl. It turns kubectl exec [-i] POD -- COMMAND into a call of the script POD.exec.
+// kubectlExec starts a script in front of kubectl. It turns kubectl exec [-i] POD -- COMMAND into a
+// call of the script POD.exec.
 const kubectlExec = `#!/bin/sh
 if [ "$1" = exec ]; then
 	if [ "$2" = -i ]; then shift; else exec </dev/null; fi

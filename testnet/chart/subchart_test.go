@@ -11,7 +11,8 @@ import (
 	"helm.sh/helm/v3/pkg/chartutil"
 )
 
-// installParent renders a chart that has ours as a dependency under each alias, and helpers as its own named templates.
+// installParent renders a chart that has ours as a dependency under each alias, and helpers as its
+// own named templates.
 func installParent(t *testing.T, helpers, text string, aliases ...string) objects {
 	t.Helper()
 	ours, v := load(t), read(t, text)
@@ -42,7 +43,8 @@ func TestParentTemplatesChangeNothing(t *testing.T) {
 			}
 		}
 	}
-	// `helm create` prefixes the name of the chart, and a chart that wraps ours often has the same name.
+	// `helm create` prefixes the name of the chart, and a chart that wraps ours often has the same
+	// name.
 	for _, prefix := range []string{"", "openclaw-edge."} {
 		for name := range strings.FieldsSeq("name fullname chart labels selectorLabels cluster node config pod redisPort") {
 			fmt.Fprintf(&helpers, `{{ define %q }}parent{{ end }}`, prefix+name)

@@ -96,8 +96,8 @@ func TestOnlyFalseTurnsTheCheckOff(t *testing.T) {
 }
 
 func TestHelmRefusesToLoseTheMajority(t *testing.T) {
-	// Each step is REPLICAS/VOTERS, and a letter: i for another image, j for other regions, f for checks.majority: false.
-	// With L for VOTERS, compatibility level 2 supplies them.
+	// Each step is REPLICAS/VOTERS, and a letter: i for another image, j for other regions, f for
+	// checks.majority: false. With L for VOTERS, compatibility level 2 supplies them.
 	for steps, refusal := range map[string]string{
 		"3/3 5/5 5/3 3/3 3/1 1/1 5/5": "",
 		"5/5 3/3 2/2":                 "",

@@ -1,9 +1,11 @@
-// Package envoy compares a node that runs a converted config with envoyproxy/ratelimit itself. It is a separate module, so that the service
-// stays out of the main go.mod, and testnet/test.sh does not run it. It needs redis-server:
+// Package envoy compares a node that runs a converted config with envoyproxy/ratelimit itself. It
+// is a separate module, so that the service stays out of the main go.mod, and testnet/test.sh does
+// not run it. It needs redis-server:
 //
 //	go test -C testnet/envoy -v
 //
-// ENVOY_SEED selects other random trees. ENVOY_CONFIGS is the absolute path of a directory with further config files to compare.
+// ENVOY_SEED selects other random trees. ENVOY_CONFIGS is the absolute path of a directory with
+// further config files to compare.
 package envoy
 
 import (
@@ -28,8 +30,9 @@ import (
 	"gopkg.in/yaml.v2"
 )
 
-// The keys have no underscore, because envoyproxy/ratelimit confuses the descriptors (a_b, c) and (a, b_c). The values have wildcards only at the end,
-// because the version under test supports no others.
+// The keys have no underscore, because envoyproxy/ratelimit confuses the descriptors (a_b, c) and
+// (a, b_c). The values have wildcards only at the end, because the version under test supports no
+// others.
 var (
 	keys   = []string{"user", "user", "path", "key"}
 	values = []string{"", "", "a", "ab", "A", "b|c", " a", "7", "a*", "ab*", "b*", "*"}
@@ -65,11 +68,12 @@ func randomTree(r *rand.Rand, depth int) (level []config.YamlDescriptor) {
 	return level
 }
 
-// randomCall returns a descriptor that mostly follows the tree, and sometimes changes branches or leaves it.
+// randomCall returns a descriptor that mostly follows the tree, and sometimes changes branches or
+// leaves it.
 func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDescriptor {
 	d := &common.RateLimitDescriptor{}
-	// Sometimes send a limit override. It gets its own key, because the service would count an override and a rule in one counter if their windows began
-	// together.
+	// Sometimes send a limit override. It gets its own key, because the service would count an
+	// override and a rule in one counter if their windows began together.
 	if r.IntN(30) == 0 {
 		d.Entries = append(d.Entries, &common.RateLimitDescriptor_Entry{Key: "override", Value: pick(r, values)})
 		d.Limit = &common.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: uint32(len(d.Entries[0].Value)), Unit: types.RateLimitUnit_YEAR}
@@ -95,7 +99,8 @@ func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDe
 	}
 }
 
-// verdict sends a request, and returns the parts of the response on which the node and the service must agree.
+// verdict sends a request, and returns the parts of the response on which the node and the service
+// must agree.
 func verdict(t *testing.T, server rls.RateLimitServiceClient, q *rls.RateLimitRequest) string {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -110,7 +115,8 @@ func verdict(t *testing.T, server rls.RateLimitServiceClient, q *rls.RateLimitRe
 
 type counts struct{ domains, calls, denied, abandoned int }
 
-// compare sends the same calls to both servers, in several rounds so that windows of a second end between them.
+// compare sends the same calls to both servers, in several rounds so that windows of a second end
+// between them.
 func (c *counts) compare(t *testing.T, r *rand.Rand, roots []config.YamlRoot, ours, theirs rls.RateLimitServiceClient) {
 	c.domains += len(roots)
 	abandoned := map[string]bool{}
@@ -183,7 +189,8 @@ func TestRandomTrees(t *testing.T) {
 	}
 }
 
-// withoutInnerWildcards removes the descriptors that have a wildcard before the end of a value, which this version of the service does not support.
+// withoutInnerWildcards removes the descriptors that have a wildcard before the end of a value,
+// which this version of the service does not support.
 func withoutInnerWildcards(level []config.YamlDescriptor) (kept []config.YamlDescriptor) {
 	for _, d := range level {
 		if !strings.Contains(strings.TrimSuffix(d.Value, "*"), "*") {

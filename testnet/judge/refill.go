@@ -12,12 +12,13 @@ const (
 	silence = 600 * time.Millisecond // a node that is silent for less than this slows no refill clock down
 )
 
-// refill updates s.refilled with the refill since the previous sample, which is the growth of the largest clock reading on each side of the network,
-// summed over the sides.
+// refill updates s.refilled with the refill since the previous sample, which is the growth of the
+// largest clock reading on each side of the network, summed over the sides.
 //
-// Without a partition, a reading may jump forward to real time. Such a jump is not counted, because it only catches up with refill that was already counted
-// for other sides. Jumps are also ignored if the other sides have refilled nothing, as with a new node without a vote. The parameter unnoticed is how long
-// nodes need to detect a partition. Until it has passed, all sides count as one.
+// Without a partition, a reading may jump forward to real time. Such a jump is not counted, because
+// it only catches up with refill that was already counted for other sides. Jumps are also ignored
+// if the other sides have refilled nothing, as with a new node without a vote. The parameter
+// unnoticed is how long nodes need to detect a partition. Until it has passed, all sides count as one.
 func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 	s.refilled = before.refilled
 	s.parted = before.parted
@@ -54,7 +55,8 @@ func (s *Sample) refill(before *Sample, unnoticed time.Duration) {
 	}
 }
 
-// fellApart reports whether machines that were on the same side of the network in the previous sample are now on different sides.
+// fellApart reports whether machines that were on the same side of the network in the previous
+// sample are now on different sides.
 func (s *Sample) fellApart(before *Sample) bool {
 	side := make(map[string]int)
 	for i, machines := range s.Sides {
@@ -76,8 +78,8 @@ func (s *Sample) fellApart(before *Sample) bool {
 	return false
 }
 
-// largest returns the largest reading of policy p's clock in the sample s among a side's machines. It considers only clocks that are running in both of the
-// given samples.
+// largest returns the largest reading of policy p's clock in the sample s among a side's machines.
+// It considers only clocks that are running in both of the given samples.
 func largest(s *Sample, side []string, p int, other *Sample) (reading time.Duration) {
 	for _, m := range side {
 		if now, then := s.By[m], other.By[m]; now.Up && then.Up && !now.Still && !then.Still {
@@ -87,8 +89,8 @@ func largest(s *Sample, side []string, p int, other *Sample) (reading time.Durat
 	return reading
 }
 
-// known returns the largest reading of policy p's clock among a side's machines. It includes machines that are still starting, because the others may
-// continue from their reading.
+// known returns the largest reading of policy p's clock among a side's machines. It includes
+// machines that are still starting, because the others may continue from their reading.
 func known(s *Sample, side []string, p int) (reading time.Duration) {
 	for _, m := range side {
 		reading = max(reading, s.By[m].Clock[p])
@@ -96,8 +98,8 @@ func known(s *Sample, side []string, p int) (reading time.Duration) {
 	return reading
 }
 
-// authorised checks that all sides of the network together refill no more than the time that passes, in any Window. It also checks that no clock
-// reading exceeds the age of the cluster.
+// authorised checks that all sides of the network together refill no more than the time that
+// passes, in any Window. It also checks that no clock reading exceeds the age of the cluster.
 func (v *Verdict) authorised(o *Observed, laws Laws) {
 	for i := 1; i < len(o.Samples); i++ {
 		o.Samples[i].refill(&o.Samples[i-1], silence+laws.Delay)
@@ -118,7 +120,8 @@ func (v *Verdict) authorised(o *Observed, laws Laws) {
 	})
 }
 
-// awake checks that the refill clocks run at full speed at the end of a run, if all nodes reach each other by then.
+// awake checks that the refill clocks run at full speed at the end of a run, if all nodes reach
+// each other by then.
 func (v *Verdict) awake(o *Observed, laws Laws) {
 	if !laws.Whole || len(o.Samples) == 0 {
 		return

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Sum counts tokens: those that were offered, those that the cluster admitted from the limit itself and from backup buckets, and those that ideal
-// buckets would have admitted for the same takes.
+// Sum counts tokens: those that were offered, those that the cluster admitted from the limit itself
+// and from backup buckets, and those that ideal buckets would have admitted for the same takes.
 type Sum struct{ Offered, Admitted, Backup, Ideal int64 }
 
 // Ratio returns Admitted divided by Ideal, or 1 if both are zero.
@@ -19,8 +19,8 @@ func (s Sum) Ratio() float64 {
 	return float64(s.Admitted) / float64(s.Ideal)
 }
 
-// Tally holds the running totals of a limit, over all its keys. The counts are exact, except that an ideal bucket rounds its refill to a billionth of
-// a token.
+// Tally holds the running totals of a limit, over all its keys. The counts are exact, except that
+// an ideal bucket rounds its refill to a billionth of a token.
 type Tally struct {
 	Sum
 	Refused      int64   // tokens that the cluster fell short of ideal buckets, summed over the keys; one key's excess does not offset another's shortfall
@@ -42,15 +42,15 @@ func (t *Tally) add(at time.Duration, s Sum) {
 	}
 }
 
-// lowest tracks the minimum of a running sum over the last Window. It is a queue of the past values that are lower than all later ones, so its first
-// element is the minimum.
+// lowest tracks the minimum of a running sum over the last Window. It is a queue of the past values
+// that are lower than all later ones, so its first element is the minimum.
 type lowest []struct {
 	until time.Duration
 	sum   int64
 }
 
-// rise records a change of the running sum, whose old and new values are the parameters before and now. It returns how far the new value is above the
-// minimum in the last Window.
+// rise records a change of the running sum, whose old and new values are the parameters before and
+// now. It returns how far the new value is above the minimum in the last Window.
 func (l *lowest) rise(at time.Duration, before, now int64) int64 {
 	q := *l
 	for len(q) > 0 && q[len(q)-1].sum >= before {
@@ -80,7 +80,8 @@ const (
 	sweepEvery  = time.Second
 )
 
-// tally records a take from all of these buckets. Like the real ones, the ideal buckets admit it together or not at all.
+// tally records a take from all of these buckets. Like the real ones, the ideal buckets admit it
+// together or not at all.
 func (o *Observed) tally(ids []ID, t Take) {
 	ideal := true
 	for _, id := range ids {
@@ -114,7 +115,8 @@ func (o *Observed) tally(ids []ID, t Take) {
 	}
 }
 
-// bucket returns the bucket of a key, and creates it if necessary. It returns nil if there is no room for another one.
+// bucket returns the bucket of a key, and creates it if necessary. It returns nil if there is no
+// room for another one.
 func (o *Observed) bucket(id ID, now time.Duration) *bucket {
 	if b := o.buckets[id]; b != nil {
 		return b
@@ -131,7 +133,8 @@ func (o *Observed) bucket(id ID, now time.Duration) *bucket {
 	return b
 }
 
-// sweep drops the keys whose ideal and real levels are both full again, because a new bucket starts in the same state.
+// sweep drops the keys whose ideal and real levels are both full again, because a new bucket starts
+// in the same state.
 func (o *Observed) sweep(now time.Duration) {
 	if now-o.swept < sweepEvery {
 		return
@@ -144,8 +147,8 @@ func (o *Observed) sweep(now time.Duration) {
 	})
 }
 
-// Busiest returns the buckets of a limit that were offered the most tokens, in descending order. The parameter most caps their number. An empty limit
-// selects all limits.
+// Busiest returns the buckets of a limit that were offered the most tokens, in descending order.
+// The parameter most caps their number. An empty limit selects all limits.
 func (o *Observed) Busiest(limit string, most int) []ID {
 	ids := slices.Collect(maps.Keys(o.buckets))
 	ids = slices.DeleteFunc(ids, func(id ID) bool { return limit != "" && id.Limit != limit })
@@ -153,7 +156,8 @@ func (o *Observed) Busiest(limit string, most int) []ID {
 	return ids[:min(most, len(ids))]
 }
 
-// Left returns the tokens that a single bucket would hold now if it had admitted the same takes as the cluster. A negative result is a debt.
+// Left returns the tokens that a single bucket would hold now if it had admitted the same takes as
+// the cluster. A negative result is a debt.
 func (o *Observed) Left(id ID, now time.Duration) float64 {
 	b := o.buckets[id]
 	b.real.advance(now)

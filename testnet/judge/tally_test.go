@@ -17,7 +17,8 @@ func endless() *Observed {
 	return o
 }
 
-// The ideal buckets of a rate limit and of a quota admit a take together, or not at all. The quota resets at the start of each minute.
+// The ideal buckets of a rate limit and of a quota admit a take together, or not at all. The quota
+// resets at the start of each minute.
 func TestRunningFiguresOfAQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // virtual time starts at midnight
 		quota := limit("q")
@@ -54,7 +55,8 @@ func TestTheBusiestKeys(t *testing.T) {
 	}
 }
 
-// Memory stays bounded under a flood of keys, samples and events. Keys that found no room are tracked again once other buckets are full.
+// Memory stays bounded under a flood of keys, samples and events. Keys that found no room are
+// tracked again once other buckets are full.
 func TestRunningFiguresAreBounded(t *testing.T) {
 	o := endless()
 	for i := range 100_000 {

@@ -8,11 +8,12 @@ import (
 	"github.com/openclaw/edge/testnet/judge"
 )
 
-// Burst sends count simultaneous takes for one bucket, spread over the running nodes, and records them in Observed. It returns when all
-// are decided, which takes time for a strict limit.
+// Burst sends count simultaneous takes for one bucket, spread over the running nodes, and records
+// them in Observed. It returns when all are decided, which takes time for a strict limit.
 //
-// The takes are not attributed to a node, because the leader counts those of a strict limit. So the caller must remove the bucket from Observed.Holdings
-// before judging the run, or the judge would compare each node's count with takes that name no node.
+// The takes are not attributed to a node, because the leader counts those of a strict limit. So the
+// caller must remove the bucket from Observed.Holdings before judging the run, or the judge would
+// compare each node's count with takes that name no node.
 func (t *Testnet) Burst(id judge.ID, count int) error {
 	up := t.Up()
 	if len(up) == 0 {

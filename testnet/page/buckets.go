@@ -12,10 +12,12 @@ import (
 // keysShown is how many buckets of a limit the page shows.
 const keysShown = 3
 
-// rest is the pause after reading the buckets, as a multiple of the time that the reading took. It bounds the cost when a flood creates many.
+// rest is the pause after reading the buckets, as a multiple of the time that the reading took. It
+// bounds the cost when a flood creates many.
 const rest = 10
 
-// lookAtBuckets reads every bucket that the testnet tracks from every node, unless it is still pausing after the last reading.
+// lookAtBuckets reads every bucket that the testnet tracks from every node, unless it is still
+// pausing after the last reading.
 func (h *hub) lookAtBuckets(s *sight) {
 	if s.at < h.lookAgain {
 		return

@@ -52,7 +52,8 @@ func withoutPlans(all []crdt.Definition) []crdt.Definition {
 
 func hasCustomers(d crdt.Definition) bool { return d.Key != "global" }
 
-// planStreams returns a load that fits the definitions: a heavy and a light customer of each limit, a customer on each plan, and one of each group.
+// planStreams returns a load that fits the definitions: a heavy and a light customer of each limit,
+// a customer on each plan, and one of each group.
 func planStreams(all []crdt.Definition) (streams []*stream) {
 	numbers := map[string]int{}
 	add := func(c customer, target string, limits ...crdt.Definition) {
@@ -163,7 +164,8 @@ func (s *stream) fallsShort() bool {
 
 var notInKey = regexp.MustCompile(`[^a-z0-9-]+`)
 
-// value returns the customer's value for a part of a key. The parameter place is one of those of crdt.Definition.KeyNames.
+// value returns the customer's value for a part of a key. The parameter place is one of those of
+// crdt.Definition.KeyNames.
 func (c *customer) value(place string) string {
 	name := "testnet-" + notInKey.ReplaceAllString(strings.ToLower(c.name), "-")
 	switch source, _, _ := strings.Cut(place, "="); source {

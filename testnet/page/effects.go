@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// effects returns what a fault does to the limits in a region. Limits with the same effect share a sentence, and none is in two.
+// effects returns what a fault does to the limits in a region. Limits with the same effect share a
+// sentence, and none is in two.
 func (s *sight) effects(r *regionSight) (sentences []string) {
 	var order []effect
 	names := map[effect][]string{}
@@ -51,8 +52,8 @@ type effect struct{ kind, outcome string }
 
 var unaffected effect
 
-// effectOn derives the effect on a limit from what the nodes report, because the same policy has different effects in a partition, after a
-// clean stop, and behind one broken link.
+// effectOn derives the effect on a limit from what the nodes report, because the same policy has
+// different effects in a partition, after a clean stop, and behind one broken link.
 func (r *regionSight) effectOn(d *crdt.Definition) effect {
 	share := r.speed(d.Policy)
 	isQuota := d.Window != crdt.NoWindow && !d.Interval().Short()
@@ -77,7 +78,8 @@ func (r *regionSight) effectOn(d *crdt.Definition) effect {
 	return reduced("Rate limits", share, "do not refill", "refill at %s of their rate")
 }
 
-// reduced returns the effect of having only a share of a limit. The outcome partly is a format for the percentage.
+// reduced returns the effect of having only a share of a limit. The outcome partly is a format for
+// the percentage.
 func reduced(kind string, share float64, none, partly string) effect {
 	switch share {
 	case 0:

@@ -82,7 +82,8 @@ func TestAPlanThatCapsAnUnlimitedLimitIsExplained(t *testing.T) {
 	})
 }
 
-// overload asks every node for each limit once a second for a minute, and counts the allowed requests by node and limit.
+// overload asks every node for each limit once a second for a minute, and counts the allowed
+// requests by node and limit.
 func overload(h *hub, reserves bool) map[pair]int {
 	var mu sync.Mutex // guards allowed
 	var requests sync.WaitGroup

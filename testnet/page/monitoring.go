@@ -11,8 +11,9 @@ type targetGroup struct {
 	Labels  map[string]string `json:"labels,omitempty"`
 }
 
-// serveTargets lists the nodes' metrics addresses in the format of Prometheus's http_sd_configs. A node that is
-// down stays listed, so that its scrapes fail. One that Prometheus is cut off from gets a path that does not exist.
+// serveTargets lists the nodes' metrics addresses in the format of Prometheus's http_sd_configs. A
+// node that is down stays listed, so that its scrapes fail. One that Prometheus is cut off from
+// gets a path that does not exist.
 func (h *hub) serveTargets(w http.ResponseWriter, _ *http.Request) {
 	groups := []targetGroup{{Targets: []string{}}}
 	for _, m := range h.w.Machines() { // safe outside the hub's goroutine

@@ -28,8 +28,9 @@ const (
 	bucketsShown = 6      // of each limit
 )
 
-// traffic is the load on a user's limits. The flows of package sim cannot carry it: they block on strict limits, and their ideal is a token bucket.
-// Here each request has a goroutine, and also goes to a single node without faults, which is the ideal for limits of every kind.
+// traffic is the load on a user's limits. The flows of package sim cannot carry it: they block on
+// strict limits, and their ideal is a token bucket. Here each request has a goroutine, and also
+// goes to a single node without faults, which is the ideal for limits of every kind.
 //
 // Only the hub calls its methods.
 type traffic struct {
@@ -166,7 +167,8 @@ func (t *traffic) send(l *load) {
 	}
 }
 
-// start sends one request to a node of the cluster and to the ideal node. The two results are counted together, so that the sums stay comparable.
+// start sends one request to a node of the cluster and to the ideal node. The two results are
+// counted together, so that the sums stay comparable.
 func (t *traffic) start(s *stream, c customer, m *sim.Machine) {
 	select {
 	case t.places <- struct{}{}:
@@ -187,7 +189,8 @@ func (t *traffic) start(s *stream, c customer, m *sim.Machine) {
 	})
 }
 
-// decide makes one request of a stream. It charges a ban for an allowed request, and settles a reservation later.
+// decide makes one request of a stream. It charges a ban for an allowed request, and settles a
+// reservation later.
 func (t *traffic) decide(e endpoint, s *stream, c *customer) (node.Result, error) {
 	r := node.Request{Limit: s.target, Keys: s.keys(c), Cost: s.amounts[""], Amounts: maps.Clone(s.amounts)}
 	delete(r.Amounts, "")

@@ -174,7 +174,8 @@ func (b *billing) hasAll(when string, orgs []string) {
 	}
 }
 
-// load runs clients that set up new customers. stop lets each finish its customer, and returns all of them.
+// load runs clients that set up new customers. stop lets each finish its customer, and returns all
+// of them.
 func (b *billing) load() (stop func() (orgs []string)) {
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var clients sync.WaitGroup
@@ -202,7 +203,8 @@ func (b *billing) load() (stop func() (orgs []string)) {
 	}
 }
 
-// Clients write and retry while nodes are killed: one or all at a time, also while they start. OPENCLAW_LONG asks for 100 such crashes.
+// Clients write and retry while nodes are killed: one or all at a time, also while they start.
+// OPENCLAW_LONG asks for 100 such crashes.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]billingOptions{

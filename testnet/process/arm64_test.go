@@ -21,7 +21,8 @@ limits:
   - {name: gossiped, key: org, capacity: 1000000, window: lifetime}
 `
 
-// An emulated arm64 node joins two amd64 nodes and leads them. Then each architecture opens the data that the other wrote.
+// An emulated arm64 node joins two amd64 nodes and leads them. Then each architecture opens the
+// data that the other wrote.
 func TestARM64NodesWorkWithAMD64Nodes(t *testing.T) {
 	arm64, amd64 := emulatedARM64(t), process.Binary(t)
 	c := &mixedCluster{strictCluster: strictCluster{t: t}}
@@ -99,7 +100,8 @@ type mixedCluster struct {
 	used int // the tokens of each limit that were allowed
 }
 
-// take consumes tokens of both limits on each of the nodes, and waits until they all report exactly the usage so far.
+// take consumes tokens of both limits on each of the nodes, and waits until they all report exactly
+// the usage so far.
 func (c *mixedCluster) take(nodes ...*process.Node) {
 	c.t.Helper()
 	const cost = 257 // more than one byte

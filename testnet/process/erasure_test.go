@@ -73,7 +73,8 @@ func (b *billing) snapshotAll() {
 	}
 }
 
-// Before the erasure, the name is in the snapshots of earlier runs, in those of nodes that no longer own its segments, and in the journals.
+// Before the erasure, the name is in the snapshots of earlier runs, in those of nodes that no
+// longer own its segments, and in the journals.
 func TestErasedNameLeavesAllStores(t *testing.T) {
 	t.Parallel()
 	const name = "forget-this-customer"
@@ -131,7 +132,8 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 	}
 }
 
-// wantStored checks that holders finds a name in each store that the cluster uses, so that its later absence proves the erasure.
+// wantStored checks that holders finds a name in each store that the cluster uses, so that its
+// later absence proves the erasure.
 func (b *billing) wantStored(name string, o billingOptions) {
 	before := strings.Join(b.holders(name), "\n")
 	for place, used := range map[string]bool{"snapshots": true, "KV ": o.kv, "Redis ": o.redis && !o.kv} {

@@ -33,7 +33,8 @@ ratings: {limit: votes}
 
 var floodLimits = []string{"rate", "quota", "sliding"}
 
-// startWithMemory starts a node in a child of the test's memory cgroup. Where it cannot create one, as with cgroup v2, the node gets only --max-memory.
+// startWithMemory starts a node in a child of the test's memory cgroup. Where it cannot create one,
+// as with cgroup v2, the node gets only --max-memory.
 func startWithMemory(t *testing.T, o process.Options, bytes int) *process.Node {
 	o.Config, o.Flags = floodConfig, []string{"--max-memory", fmt.Sprint(bytes)}
 	o.Env = []string{"OPENCLAW_REDIS=" + process.FreeAddr(t)}
@@ -189,7 +190,8 @@ func floodThreeNodes(t *testing.T, keys, subjects int) {
 	}
 }
 
-// spendAndCompare takes from each bucket of the ledger through every node, and waits until all nodes have the ledger's balances.
+// spendAndCompare takes from each bucket of the ledger through every node, and waits until all
+// nodes have the ledger's balances.
 func spendAndCompare(t *testing.T, nodes []*process.Node, ledger map[string]float64) {
 	for bucket := range ledger {
 		limit, key, _ := strings.Cut(bucket, "/")

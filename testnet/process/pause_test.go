@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// To a node that was paused, all peers look silent. They are healthy, so it must not advise to forget them.
+// To a node that was paused, all peers look silent. They are healthy, so it must not advise to
+// forget them.
 func TestAResumedNodeDoesNotBlameItsPeers(t *testing.T) {
 	t.Parallel()
 	nodes := three(t, "version: 1\nlimits: [{name: api, capacity: 10, refill_rate: 1, strict: true}]\n", nil)

@@ -16,7 +16,8 @@ plans: {pro: {tokens: 5000}, max: {tokens: 90000}}
 gossip: {lease: 1s, keys: [` + process.GossipKey + `]}
 `
 
-// change updates the plan or the block of the customer acme. Its last parameter is the query string of the request.
+// change updates the plan or the block of the customer acme. Its last parameter is the query string
+// of the request.
 func change(t *testing.T, n *process.Node, what string) {
 	t.Helper()
 	if status, body, err := n.Do("PUT", "/-/plans/org=acme?"+what, n.Token()); err != nil || status != http.StatusOK {
@@ -32,8 +33,9 @@ func holds(n *process.Node, capacity, used float64) {
 	})
 }
 
-// A change of plan applies on all nodes, and preserves the customer's usage. A node that is cut off follows when it returns. If both
-// sides of a partition set a plan, the later one wins, and the other one is logged. A block from either side stays.
+// A change of plan applies on all nodes, and preserves the customer's usage. A node that is cut off
+// follows when it returns. If both sides of a partition set a plan, the later one wins, and the
+// other one is logged. A block from either side stays.
 func TestACustomerChangesPlans(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)

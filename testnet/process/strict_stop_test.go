@@ -20,8 +20,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// frontEnds returns a function for each protocol that takes a user's single token from the strict limit "offer". Each function returns "allowed", "denied"
-// or what went wrong, and never retries.
+// frontEnds returns a function for each protocol that takes a user's single token from the strict
+// limit "offer". Each function returns "allowed", "denied" or what went wrong, and never retries.
 func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) string {
 	var addrs config.Addresses
 	text, err := os.ReadFile(filepath.Join(n.Dir, "addresses.json"))
@@ -63,7 +63,8 @@ func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) strin
 	}
 }
 
-// A proxy treats a broken connection as permission, so a request that waits for a coordinator must get a decision before its node stops.
+// A proxy treats a broken connection as permission, so a request that waits for a coordinator must
+// get a decision before its node stops.
 func TestAStopAnswersWaitingStrictRequests(t *testing.T) {
 	for _, tc := range []struct {
 		name   string

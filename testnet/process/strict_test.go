@@ -113,7 +113,8 @@ func TestSimultaneousRequestsGetExactlyAStrictLimit(t *testing.T) {
 	}
 }
 
-// redeemAll takes the single token of each key from 0 to count-1 of the limit "offer", over 64 connections. It expects the same result for all keys.
+// redeemAll takes the single token of each key from 0 to count-1 of the limit "offer", over 64
+// connections. It expects the same result for all keys.
 func (c *strictCluster) redeemAll(nodes []*process.Node, count int, want string) {
 	c.t.Helper()
 	var clients errgroup.Group
@@ -162,7 +163,8 @@ func TestStrictLimitsSurviveAKilledCoordinator(t *testing.T) {
 	}
 }
 
-// Each key of the limit "offer" has one token and gets one request, so a request that is counted twice would also show up as a denial.
+// Each key of the limit "offer" has one token and gets one request, so a request that is counted
+// twice would also show up as a denial.
 func TestARollingRestartDeniesNothingWithinAStrictLimit(t *testing.T) {
 	c := newStrictCluster(t)
 	var offers atomic.Int64
@@ -176,7 +178,8 @@ func TestARollingRestartDeniesNothingWithinAStrictLimit(t *testing.T) {
 	c.redeemAll(c.nodes, int(offers.Load()), "rate_limited")
 }
 
-// restartUnderLoad restarts a node while the others redeem new offers. Like an orchestrator, it waits only until the node is ready.
+// restartUnderLoad restarts a node while the others redeem new offers. Like an orchestrator, it
+// waits only until the node is ready.
 func (c *strictCluster) restartUnderLoad(restarted *process.Node, offers *atomic.Int64) {
 	var done atomic.Bool
 	var clients sync.WaitGroup

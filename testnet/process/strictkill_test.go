@@ -14,8 +14,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Clients take the single token of new keys of the limit "offer" until all nodes are killed. After the restart, every key that was allowed must be denied.
-// Snapshots are frequent, so that some kills interrupt a snapshot or the truncation of the journal. OPENCLAW_LONG=1 kills 50 times.
+// Clients take the single token of new keys of the limit "offer" until all nodes are killed. After
+// the restart, every key that was allowed must be denied. Snapshots are frequent, so that some
+// kills interrupt a snapshot or the truncation of the journal. OPENCLAW_LONG=1 kills 50 times.
 func TestStrictTakesSurviveKillsOfAllNodes(t *testing.T) {
 	const config = `{limits: [{name: offer, capacity: 1, window: lifetime, strict: true}], persist: {snapshot_every: 1s}}`
 	kills := 3
@@ -52,8 +53,8 @@ func TestStrictTakesSurviveKillsOfAllNodes(t *testing.T) {
 	}
 }
 
-// redeemUntilKilled takes from new keys of the limit "offer", and kills all nodes once the given duration has passed since the first take. It returns the
-// keys that were allowed.
+// redeemUntilKilled takes from new keys of the limit "offer", and kills all nodes once the given
+// duration has passed since the first take. It returns the keys that were allowed.
 func redeemUntilKilled(nodes []*process.Node, keys *atomic.Int64, after time.Duration) (allowed []string) {
 	var mu sync.Mutex
 	var clients, kills sync.WaitGroup

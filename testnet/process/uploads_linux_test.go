@@ -37,7 +37,8 @@ func transferFile(t *testing.T, n *process.Node, method, path string, file []byt
 	return res.StatusCode, body
 }
 
-// uploadAsAdvised sends a file to ever larger nodes, as their errors advise. It repeats it on the node that accepts it, and returns that node.
+// uploadAsAdvised sends a file to ever larger nodes, as their errors advise. It repeats it on the
+// node that accepts it, and returns that node.
 func uploadAsAdvised(t *testing.T, path string, file []byte) *process.Node {
 	for mib := 96; ; {
 		n := startBelow(t, mib)

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// gateway reserves tokens for calls of a language model on one node, and settles them there. If that node does not respond, it tries the next.
+// gateway reserves tokens for calls of a language model on one node, and settles them there. If
+// that node does not respond, it tries the next.
 type gateway struct {
 	*testing.T
 	nodes []*process.Node
@@ -38,7 +39,8 @@ const (
 	lastExchange = time.Second // a crash may lose the requests of this last period: a gossip round of 200 ms, plus slack for a busy machine
 )
 
-// ask posts to one node after the other until a response has one of the statuses. It returns which node responded and when, and the body.
+// ask posts to one node after the other until a response has one of the statuses. It returns which
+// node responded and when, and the body.
 func (g *gateway) ask(first int, path string, statuses ...int) (_ answer, body []byte) {
 	for try, end := first, time.Now().Add(soon); time.Now().Before(end); try++ {
 		n := g.nodes[try%len(g.nodes)]
@@ -70,8 +72,9 @@ func (g *gateway) call(first int) {
 	g.calls = append(g.calls, modelCall{used, reserved, settled})
 }
 
-// usage returns the tokens used by all calls, and by those that the killed node answered just before it was killed. Call it at the end of the test,
-// because only the time of the kill shows which calls are in doubt.
+// usage returns the tokens used by all calls, and by those that the killed node answered just
+// before it was killed. Call it at the end of the test, because only the time of the kill shows
+// which calls are in doubt.
 func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int64) {
 	unsent := func(a answer) bool { return a.by == killed && at.Sub(a.at) < lastExchange }
 	for _, c := range g.calls {
@@ -83,8 +86,9 @@ func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int
 	return used, uncertain
 }
 
-// Two gateways share a quota on three nodes. One link is cut for a while, and another node is killed. In the end, all nodes must count exactly what
-// was used, except for what the killed node had not gossiped yet.
+// Two gateways share a quota on three nodes. One link is cut for a while, and another node is
+// killed. In the end, all nodes must count exactly what was used, except for what the killed node
+// had not gossiped yet.
 func TestUsageIsCountedThroughACrashAndAPartition(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
@@ -129,7 +133,8 @@ gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 			n.Get("/v1/buckets/llm/acme", &b)
 			shown[i] = int64(b.Used - b.Reserved)
 		}
-		// The other nodes may have received a bucket's last takes without the reservations that they belong to, and so cannot refund them.
+		// The other nodes may have received a bucket's last takes without the reservations that
+		// they belong to, and so cannot refund them.
 		return shown[0] == shown[1] && used-uncertain <= shown[0] && shown[0] <= used+callers*estimate
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// Without gossip.voters, these situations leave the cluster without a majority, or lose an acknowledged payment.
+// Without gossip.voters, these situations leave the cluster without a majority, or lose an
+// acknowledged payment.
 func TestAClusterOfAKnownSizeSurvivesStops(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -63,7 +64,8 @@ func restartDuringCrashes(c *strictCluster) []*process.Node {
 	return append(others[minority:], leader)
 }
 
-// stopAllAndStartTwo leaves out the node that ended last, which is the most likely to have the only vote if the others gave up theirs.
+// stopAllAndStartTwo leaves out the node that ended last, which is the most likely to have the only
+// vote if the others gave up theirs.
 func stopAllAndStartTwo(c *strictCluster) []*process.Node {
 	ended := make(chan *process.Node, len(c.nodes))
 	for _, n := range c.nodes {
@@ -80,7 +82,8 @@ func stopAllAndStartTwo(c *strictCluster) []*process.Node {
 	return returning
 }
 
-// payAndLoseTheLastDisk sends a top-up to the last node of a shutdown, and repeats it later unless it was acknowledged. It must count once.
+// payAndLoseTheLastDisk sends a top-up to the last node of a shutdown, and repeats it later unless
+// it was acknowledged. It must count once.
 func payAndLoseTheLastDisk(c *strictCluster) []*process.Node {
 	last := c.nodes[2]
 	b := &billing{t: c.t, client: http.Client{Timeout: soon}}

@@ -214,7 +214,8 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 		customers, events-customers, last.Sub(recovery), calm-customers)
 }
 
-// The test alternates between a node whose webhook requests hang and one without a webhook, so that other load on the machine affects both alike.
+// The test alternates between a node whose webhook requests hang and one without a webhook, so that
+// other load on the machine affects both alike.
 func TestTakesGoOnWhileWebhooksHang(t *testing.T) {
 	if !seeds.Long() {
 		t.Skip("it reports latencies; set OPENCLAW_LONG=1")

@@ -12,8 +12,9 @@ import (
 
 const additionsFile = "testnet/release/additions.txt"
 
-// Every public name that the last release lacks is listed in additions.txt, and nothing else is. A released name can never be removed, so
-// adding one must be a decision. For that reason, no flag or variable makes this test write the file.
+// Every public name that the last release lacks is listed in additions.txt, and nothing else is. A
+// released name can never be removed, so adding one must be a decision. For that reason, no flag or
+// variable makes this test write the file.
 func TestAdditionsAreListed(t *testing.T) {
 	seeds.SkipSlow(t)
 	last := surface{releases[len(releases)-1]}
@@ -35,7 +36,8 @@ func TestAdditionsAreListed(t *testing.T) {
 	}
 }
 
-// checkAdditions compares the names that were added in one language with those that are listed. advice says how to hide a name.
+// checkAdditions compares the names that were added in one language with those that are listed.
+// advice says how to hide a name.
 func checkAdditions(t *testing.T, language string, released, today, listed []string, advice string) {
 	t.Helper()
 	report := func(names []string, problem, remedy string) {
@@ -52,7 +54,8 @@ func checkAdditions(t *testing.T, language string, released, today, listed []str
 		"Remove them from "+additionsFile+".")
 }
 
-// without returns the elements of the first slice that are not in the second, sorted and without duplicates.
+// without returns the elements of the first slice that are not in the second, sorted and without
+// duplicates.
 func without(names, others []string) []string {
 	rest := map[string]bool{}
 	for _, name := range names {
@@ -64,7 +67,8 @@ func without(names, others []string) []string {
 	return slices.Sorted(maps.Keys(rest))
 }
 
-// readAdditions returns the names in additions.txt by language. Blank lines separate groups, and each group begins with its reason.
+// readAdditions returns the names in additions.txt by language. Blank lines separate groups, and
+// each group begins with its reason.
 func readAdditions(t *testing.T) map[string][]string {
 	listed, hasReason := map[string][]string{}, false
 	for i, line := range strings.Split(readFile(t, "../../"+additionsFile), "\n") {
@@ -96,7 +100,8 @@ var (
 	// goName matches a line of go.txt. The groups that match are the parts of the name.
 	goName = regexp.MustCompile(`^pkg (\S+), (?:package |method \(\*?(\w+)(?:\[.*?\])?\) (\w+)|` +
 		`type (\w+)(?:\[.*?\])? (?:promoted )?field (\w+)|(?:const|var|func|type) (\w+))`)
-	// inlineMember matches the methods of an interface and the fields of an unnamed struct, which have no lines of their own.
+	// inlineMember matches the methods of an interface and the fields of an unnamed struct, which
+	// have no lines of their own.
 	inlineMember = regexp.MustCompile(`(?:\{|, )([A-Z]\w*)[( ]`)
 )
 

@@ -117,7 +117,8 @@ func (c *caller) settle() {
 	}
 }
 
-// must sends a request that is within its limit, and reports whether it has succeeded. It decodes the response into its last parameter, unless that is nil.
+// must sends a request that is within its limit, and reports whether it has succeeded. It decodes
+// the response into its last parameter, unless that is nil.
 func (c *caller) must(request string, into any) bool {
 	status, body, err := c.ask(c.number, request)
 	if err == nil && into != nil {

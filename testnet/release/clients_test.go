@@ -16,8 +16,9 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// clientPackages has a function for each client package that lists its API in a checkout. The heading of a section is a name. Its lines
-// are what programs may assume about that name, such as that it is optional.
+// clientPackages has a function for each client package that lists its API in a checkout. The
+// heading of a section is a name. Its lines are what programs may assume about that name, such as
+// that it is optional.
 var clientPackages = map[string]func(t *testing.T, root string) []section{"npm": listNPM, "python": listPython}
 
 // The npm and Python packages keep their exports, methods, options and result fields.
@@ -60,8 +61,9 @@ func sortedSections(api map[string][]string) (all []section) {
 	return all
 }
 
-// listNPM lists the API of the npm package. It reads the type declarations, which npm run check compares with the source. Types are
-// expanded where they are used, so the option cost of Client.take is openclaw-edge:Client.take.cost.
+// listNPM lists the API of the npm package. It reads the type declarations, which npm run check
+// compares with the source. Types are expanded where they are used, so the option cost of
+// Client.take is openclaw-edge:Client.take.cost.
 func listNPM(t *testing.T, root string) []section {
 	dir := filepath.Join(root, "node/client/js")
 	var manifest struct {
@@ -95,7 +97,8 @@ func listNPM(t *testing.T, root string) []section {
 // declaration is a top-level statement of a .d.ts file. Its text begins after the name.
 type declaration struct{ file, kind, text string }
 
-// These expressions rely on the layout of tsc's output: one member on each line, indented by four spaces for each level.
+// These expressions rely on the layout of tsc's output: one member on each line, indented by four
+// spaces for each level.
 var (
 	tsComment     = regexp.MustCompile(`(?s)/\*.*?\*/`)
 	tsStatement   = regexp.MustCompile(`(?m)^\w.*(?:\n(?:[ }].*)?$)*`)
@@ -106,7 +109,8 @@ var (
 	tsReference   = regexp.MustCompile(`import\("([^"]*?)(?:\.js)?"\)\.(\w+)|"[^"]*"|\b[A-Z]\w*`)
 )
 
-// parseDeclarations returns the declarations that are in scope in a .d.ts file, and the names that it exports.
+// parseDeclarations returns the declarations that are in scope in a .d.ts file, and the names that
+// it exports.
 func parseDeclarations(t *testing.T, file string) (scope map[string]declaration, exported []string) {
 	scope = map[string]declaration{}
 	for _, statement := range tsStatement.FindAllString(tsComment.ReplaceAllString(readFile(t, file), ""), -1) {
@@ -137,7 +141,8 @@ type npmLister struct {
 	opaque map[declaration]bool // not expanded where they are used: exported classes, and the types that are being expanded
 }
 
-// addMembers lists the members of a declaration, and of the types that it uses. Each listed name starts with the parameter owner.
+// addMembers lists the members of a declaration, and of the types that it uses. Each listed name
+// starts with the parameter owner.
 func (l npmLister) addMembers(owner string, d declaration) {
 	exportedClass := l.opaque[d]
 	l.opaque[d] = true
@@ -167,8 +172,8 @@ func (l npmLister) addMembers(owner string, d declaration) {
 	}
 }
 
-// addReferences lists the string literals in a line of a file, and the members of the types that the line uses. Each listed name starts with the parameter
-// owner.
+// addReferences lists the string literals in a line of a file, and the members of the types that
+// the line uses. Each listed name starts with the parameter owner.
 func (l npmLister) addReferences(owner, line, file string, scope map[string]declaration) {
 	for _, m := range tsReference.FindAllStringSubmatch(line, -1) {
 		used, ok := scope[m[0]]

@@ -18,8 +18,9 @@ import (
 	"github.com/openclaw/edge/testnet/internal/released"
 )
 
-// Programs that import any package of a release still compile. A release's go.txt has one line for each name, field and method. The first release's go.txt
-// is shorter: it has only the names that the second release dropped and a later one brought back.
+// Programs that import any package of a release still compile. A release's go.txt has one line for
+// each name, field and method. The first release's go.txt is shorter: it has only the names that
+// the second release dropped and a later one brought back.
 func TestGoProgramsStillCompile(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles all packages; run without -short")
@@ -46,8 +47,9 @@ var (
 	qualifiedName = regexp.MustCompile(`[\w./-]+\.\w+`)
 )
 
-// provides returns a function that reports whether api still has a released line. A type may move behind an alias, an alias may become a
-// type, a promoted field may become a direct one, and a receiver may lose its pointer.
+// provides returns a function that reports whether api still has a released line. A type may move
+// behind an alias, an alias may become a type, a promoted field may become a direct one, and a
+// receiver may lose its pointer.
 func provides(api map[string]bool) func(line string) bool {
 	all, moved := maps.Clone(api), map[string]string{}
 	for line := range api {
@@ -127,7 +129,8 @@ func short(p *types.Package) string { return withoutInternalDirs(strings.TrimPre
 
 var internalDirs = regexp.MustCompile(`[\w/-]+/internal/(?:\w+/)*`)
 
-// withoutInternalDirs shortens the path of each internal package in line to internal/NAME. Programs cannot import such a package, so it may move.
+// withoutInternalDirs shortens the path of each internal package in line to internal/NAME. Programs
+// cannot import such a package, so it may move.
 func withoutInternalDirs(line string) string { return internalDirs.ReplaceAllString(line, "internal/") }
 
 func internal(path string) bool { return strings.Contains(path+"/", "/internal/") }

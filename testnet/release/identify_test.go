@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// Released packages print only a label as their version, so the upgrade guide identifies them by their commands.
+// Released packages print only a label as their version, so the upgrade guide identifies them by
+// their commands.
 func TestUpgradeGuideIdentifiesEachRelease(t *testing.T) {
 	tier.Full(t) // it builds every release
 	guide := readFile(t, "../../cmd/openclaw-edge/UPGRADING.md")

@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// later lists the source edits that simulate a future version. Each replaces a text that occurs exactly once in its file.
+// later lists the source edits that simulate a future version. Each replaces a text that occurs
+// exactly once in its file.
 var later = []struct{ file, from, to string }{
 	{"gossip/protocol/version.go", "const Version = ", "const Version = 1 + "},
 	{"gossip/protocol/send.go", "	p.track(d.sentFrame)\n", "	if p.version > 0 && !d.stream {\n		d.section(99, []byte(\"a new section\"))\n	}\n	p.track(d.sentFrame)\n"},
@@ -56,8 +57,8 @@ func laterBinary(t *testing.T) string {
 	return binary
 }
 
-// A simulated future version, whose limits have a new setting, joins a cluster with nodes of the current code and of a release. All nodes become ready, and
-// nothing is lost.
+// A simulated future version, whose limits have a new setting, joins a cluster with nodes of the
+// current code and of a release. All nodes become ready, and nothing is lost.
 func TestALaterVersionBesideTheseTwo(t *testing.T) {
 	tier.Integration(t)
 	b := &balancer{out: -1}

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// exempting returns a config whose limit exempts the given number of networks, starting with 10.0.0.0/24.
+// exempting returns a config whose limit exempts the given number of networks, starting with
+// 10.0.0.0/24.
 func exempting(version, networks int) string {
 	var list []string
 	for i := range networks {

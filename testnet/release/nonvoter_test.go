@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A non-voter joins only after the upgrade. A node that is rolled back afterwards cannot reach it, and so gives it no vote.
+// A non-voter joins only after the upgrade. A node that is rolled back afterwards cannot reach it,
+// and so gives it no vote.
 func TestANonVoterStaysAwayFromOlderNodes(t *testing.T) {
 	tier.Integration(t)
 	const config = "version: 1\nlimits: [{name: api, capacity: 10, refill_rate: 1/d}]\n"

@@ -59,7 +59,8 @@ func (l *ratingLedger) await(nodes ...*process.Node) {
 	}
 }
 
-// Both sides of a partition import files of their own and common ones. The third node runs a release that knows no imports.
+// Both sides of a partition import files of their own and common ones. The third node runs a
+// release that knows no imports.
 func TestImportedRatingsSurviveAPartitionAndACrash(t *testing.T) {
 	tier.Full(t) // it needs an earlier release than the last
 	binaries := []string{process.Binary(t), process.Binary(t), released.Binary(t, eighthRelease)}

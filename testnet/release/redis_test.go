@@ -9,8 +9,8 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// redisReplies sends the commands that are the headings of the list, in order, and describes each RESP2 reply. {id} stands for the last
-// reservation.
+// redisReplies sends the commands that are the headings of the list, in order, and describes each
+// RESP2 reply. {id} stands for the last reservation.
 func redisReplies(t *testing.T, addr, token string, commands []section) (all []section) {
 	client := goredis.NewClient(&goredis.Options{Addr: addr, Password: token, Protocol: 2})
 	defer client.Close()

@@ -23,8 +23,9 @@ var (
 	readHeaders = regexp.MustCompile("^(Allow|Content-Type|Retry-After|(X-)?Ratelimit.*)$")
 )
 
-// answers sends the request in the heading of each section, in order, and describes the response: its status, its headers, and its fields with their
-// types. {id} stands for the last reservation, and \n for a line break. A heading may end in " | HEADER: VALUE".
+// answers sends the request in the heading of each section, in order, and describes the response:
+// its status, its headers, and its fields with their types. {id} stands for the last reservation,
+// and \n for a line break. A heading may end in " | HEADER: VALUE".
 func answers(t *testing.T, n *process.Node, requests []section) (all []section) {
 	var reserved struct{ ID string }
 	for _, request := range requests {

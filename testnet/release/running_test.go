@@ -15,8 +15,10 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A running node still has everything that callers and operators could see in each release. The exact bytes of a take's response are tested by
-// node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
+// A running node still has everything that callers and operators could see in each release. The
+// exact bytes of a take's response are tested by
+// node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than
+// 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r surface) {
 		tier.Integration(t)
@@ -73,8 +75,8 @@ func metrics(t *testing.T, n *process.Node) (all []section) {
 
 var segment = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // matches the number and the writer in a segment's file name
 
-// files lists the files in the nodes' data directories, both while they run and after it has stopped them. TestWhatWasStoredOpensWhole tests the
-// content of these files.
+// files lists the files in the nodes' data directories, both while they run and after it has
+// stopped them. TestWhatWasStoredOpensWhole tests the content of these files.
 func files(t *testing.T, nodes ...*process.Node) []section {
 	var names []string
 	look := func(dir string) {

@@ -19,17 +19,18 @@ type accountBucket struct {
 	Unlimited            bool
 }
 
-// storedAccounts is what the fixtures of the third release add to storedBudgets: overrides, top-ups with an ID, temporary blocks, blocked
-// networks, erasures and strict limits.
+// storedAccounts is what the fixtures of the third release add to storedBudgets: overrides, top-ups
+// with an ID, temporary blocks, blocked networks, erasures and strict limits.
 type storedAccounts struct {
 	Accounts map[string]accountBucket // by path below /v1/buckets/
 	Blocked  map[string]bool          // whether each bucket is blocked, by the same path
 }
 
-// checkThirdRelease opens a fixture with the clock set to the given duration after it was stored. All fixtures hold the same data, and two hold it in a
-// special way:
+// checkThirdRelease opens a fixture with the clock set to the given duration after it was stored.
+// All fixtures hold the same data, and two hold it in a special way:
 //
-//   - In "killed", the last overrides, plan changes, top-ups, revocations, blocks and an erasure are only in the journal.
+//   - In "killed", the last overrides, plan changes, top-ups, revocations, blocks and an erasure
+//     are only in the journal.
 //   - In "cluster", edge-4 has died, and edge-3 has taken over its vote.
 func checkThirdRelease(t *testing.T, store string, age time.Duration) {
 	f, budgets := readBudgets(t, thirdRelease, store, age)
@@ -100,7 +101,8 @@ func (want *storedAccounts) compare(t *testing.T, n *process.Node, age time.Dura
 	}
 }
 
-// checkPreviousWindow checks the usage of the limit "era" in the window that ended before the data was stored.
+// checkPreviousWindow checks the usage of the limit "era" in the window that ended before the data
+// was stored.
 func checkPreviousWindow(t *testing.T, n *process.Node) {
 	type usage struct {
 		Key      string
@@ -120,7 +122,8 @@ func checkPreviousWindow(t *testing.T, n *process.Node) {
 	}
 }
 
-// checkLockout checks that ann is still locked out for 365 days, and that bob, whose lockout was reset, is not.
+// checkLockout checks that ann is still locked out for 365 days, and that bob, whose lockout was
+// reset, is not.
 func checkLockout(t *testing.T, n *process.Node) {
 	for key, want := range map[string]float64{"ann": 365, "bob": 0} {
 		var is struct {
@@ -162,8 +165,9 @@ func checkVoters(t *testing.T, n *process.Node, running []*process.Node) {
 	}
 }
 
-// checkVotesFile checks that the file named "votes" is enough to remember that a dead member was replaced. The file named "clock" also records that, but is
-// not synced, so a power failure can lose it.
+// checkVotesFile checks that the file named "votes" is enough to remember that a dead member was
+// replaced. The file named "clock" also records that, but is not synced, so a power failure can
+// lose it.
 func checkVotesFile(t *testing.T) {
 	f, _ := readBudgets(t, thirdRelease, "cluster", time.Minute)
 	f.lost = "clock"
@@ -174,7 +178,8 @@ func checkVotesFile(t *testing.T) {
 	}
 }
 
-// checkLimitsFile checks that a node compares its config with the limits that it had before its restart, which it reads from the file named "limits".
+// checkLimitsFile checks that a node compares its config with the limits that it had before its
+// restart, which it reads from the file named "limits".
 func checkLimitsFile(t *testing.T) {
 	f, _ := readBudgets(t, thirdRelease, "stopped", time.Minute)
 	f.limits = strings.NewReplacer("version: 1", "version: 2", "name: offer", "name: renamed").Replace(f.limits)

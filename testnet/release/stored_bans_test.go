@@ -17,7 +17,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkSeventhRelease opens a fixture of three nodes that ran at compatibility level 2, with gossip.voters.
+// checkSeventhRelease opens a fixture of three nodes that ran at compatibility level 2, with
+// gossip.voters.
 func checkSeventhRelease(t *testing.T, store string) {
 	issuer := httptest.NewServer(http.NotFoundHandler()) // so tokens verify only with the saved keys
 	t.Cleanup(issuer.Close)
@@ -67,7 +68,8 @@ func startEmptyCluster(start func(process.Options) *process.Node) (nodes []*proc
 	return nodes
 }
 
-// checkBans checks bans by status and by denials: counts continue, a banned key stays banned, and a reset lifts the ban.
+// checkBans checks bans by status and by denials: counts continue, a banned key stays banned, and a
+// reset lifts the ban.
 func checkBans(t *testing.T, n *process.Node) {
 	awaitUsed(t, n, "missing/ban-counting", 1)
 	awaitUsed(t, n, "missing/ban-locked", 2)
@@ -107,7 +109,8 @@ func expectDeniedBy(t *testing.T, n *process.Node, path, limit string) {
 	}
 }
 
-// checkBansByPath checks a key that has requested the forbidden path, one that was banned by a charge, and an ordinary visitor.
+// checkBansByPath checks a key that has requested the forbidden path, one that was banned by a
+// charge, and an ordinary visitor.
 func checkBansByPath(t *testing.T, n *process.Node) {
 	visit := http.Header{"X-Ratelimit-Request": {"peer=192.0.2.1&path=%2F"}}
 	for key, want := range map[string]int{
@@ -123,7 +126,8 @@ func checkBansByPath(t *testing.T, n *process.Node) {
 	expectBodies(t, n, []exchange{{"/v1/charge/trap/ban-trapped-charged?cost=9&ttl=1h&idempotency_key=honeypot", `"again":true`}})
 }
 
-// checkOverdrawnChain checks that a settlement is split by confirmed usage. The trial of 100 holds an estimate of 80, and 60 of confirmed usage.
+// checkOverdrawnChain checks that a settlement is split by confirmed usage. The trial of 100 holds
+// an estimate of 80, and 60 of confirmed usage.
 func checkOverdrawnChain(t *testing.T, n *process.Node, reservation string) {
 	n.Eventually(patience, "has 1160 tokens left in the chain", func() bool {
 		var is struct{ Chains []struct{ Left float64 } }
@@ -146,7 +150,8 @@ func checkLevelAndVoters(t *testing.T, n *process.Node) {
 	expect(t, n, "POST /v1/topup/budget/level?tokens=5", http.StatusBadRequest) // level 2 rejects a top-up of an allowance
 }
 
-// signToken returns a token like storedToken for an issuer's URL. The RSA key in the fixtures' jwks.json is made of two Mersenne primes.
+// signToken returns a token like storedToken for an issuer's URL. The RSA key in the fixtures'
+// jwks.json is made of two Mersenne primes.
 func signToken(t *testing.T, issuer string) string {
 	one := big.NewInt(1)
 	mersenne := func(exponent uint) *big.Int { return new(big.Int).Sub(new(big.Int).Lsh(one, exponent), one) }

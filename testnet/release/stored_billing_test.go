@@ -19,8 +19,9 @@ type storedBilling struct {
 	IDs map[string]string // IDs of further reservations, by "KEY ROLE"
 }
 
-// readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage", two nodes were killed while the third was down, and
-// must decide without it. In "trio-voters", the nodes were stopped in turn, and the first two must decide without the last.
+// readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage",
+// two nodes were killed while the third was down, and must decide without it. In "trio-voters", the
+// nodes were stopped in turn, and the first two must decide without the last.
 func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
 	var answers map[string]storedBilling
 	f := fixture{release: release}
@@ -33,8 +34,8 @@ func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
 	return f, stored
 }
 
-// checkFifthRelease opens a fixture whose killed nodes have their last decisions only in the journal. Each left a file, journal/mark, which says that its
-// journal has all its decisions.
+// checkFifthRelease opens a fixture whose killed nodes have their last decisions only in the
+// journal. Each left a file, journal/mark, which says that its journal has all its decisions.
 func checkFifthRelease(t *testing.T, archive string) {
 	f, stored := readBilling(t, fifthRelease, archive)
 	nodes := f.startOnDisks(t, archive)
@@ -64,7 +65,8 @@ func (stored storedBilling) check(t *testing.T, nodes []*process.Node) {
 	}
 }
 
-// checkStrictTopUps checks the top-ups of a strict allowance. Fixtures at compatibility level 2 have none, because that level rejects them.
+// checkStrictTopUps checks the top-ups of a strict allowance. Fixtures at compatibility level 2
+// have none, because that level rejects them.
 func checkStrictTopUps(t *testing.T, nodes []*process.Node) {
 	expectBodies(t, nodes[0], []exchange{
 		{"/v1/take/budget/strict-top-ups?cost=101", `"reason":"rate_limited"`},

@@ -18,10 +18,12 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// clockVariable makes the test binary run a node instead of tests. Its value is the offset of that node's clock, as a duration.
+// clockVariable makes the test binary run a node instead of tests. Its value is the offset of that
+// node's clock, as a duration.
 const clockVariable = "RELEASE_TEST_CLOCK"
 
-// runNodeWithClock runs a node with the flags that package process passes. The program itself has no way to set its clock.
+// runNodeWithClock runs a node with the flags that package process passes. The program itself has
+// no way to set its clock.
 func runNodeWithClock(offset string) error {
 	flags := map[string]string{}
 	for pair := range slices.Chunk(os.Args[1:], 2) {
@@ -51,7 +53,8 @@ type storedBucket struct {
 	ResetsAt                               time.Time `json:"resets_at"`
 }
 
-// near reports whether two buckets are equal, allowing for the refill of the slow rate limits during a test.
+// near reports whether two buckets are equal, allowing for the refill of the slow rate limits
+// during a test.
 func (b storedBucket) near(o storedBucket) bool {
 	return b.Capacity == o.Capacity && b.Reserved == o.Reserved && b.ResetsAt.Equal(o.ResetsAt) &&
 		max(math.Abs(b.Tokens-o.Tokens), math.Abs(b.Used-o.Used), math.Abs(b.Debt-o.Debt)) < 0.01
@@ -59,8 +62,8 @@ func (b storedBucket) near(o storedBucket) bool {
 
 type storedCustomer struct{ Plan, Blocked string }
 
-// storedBudgets is what the nodes of a release answered before they stopped. Its fixtures have plans, blocks, top-ups, debts, reservations
-// of groups, and every kind of limit.
+// storedBudgets is what the nodes of a release answered before they stopped. Its fixtures have
+// plans, blocks, top-ups, debts, reservations of groups, and every kind of limit.
 type storedBudgets struct {
 	Fixtures map[string]struct {
 		Made          time.Time
@@ -76,8 +79,8 @@ type storedBudgets struct {
 	Votes     map[string][2]int // up and down, by subject
 }
 
-// readBudgets returns a fixture, and the answers that its nodes gave. The clock is set to the given duration after the fixture was stored, so results do
-// not depend on today's date.
+// readBudgets returns a fixture, and the answers that its nodes gave. The clock is set to the given
+// duration after the fixture was stored, so results do not depend on today's date.
 func readBudgets(t *testing.T, release, store string, age time.Duration) (fixture, *storedBudgets) {
 	f, want := fixture{release: release}, &storedBudgets{}
 	f.readJSON(t, "answers.json", want)
@@ -92,7 +95,8 @@ func checkSecondRelease(t *testing.T, store string, age time.Duration) {
 	want.check(t, f, store)
 }
 
-// check opens a store, compares each node's answers and settles the open reservations. It returns the running nodes.
+// check opens a store, compares each node's answers and settles the open reservations. It returns
+// the running nodes.
 func (want *storedBudgets) check(t *testing.T, f fixture, store string) []*process.Node {
 	stored := want.Fixtures[store]
 	expired := f.clock.Sub(stored.Made) > time.Hour

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkEighthRelease opens a fixture of three nodes that were killed while their last changes were only in deltas.
+// checkEighthRelease opens a fixture of three nodes that were killed while their last changes were
+// only in deltas.
 func checkEighthRelease(t *testing.T, store string) {
 	f, stored := readBilling(t, eighthRelease, store)
 	nodes := f.startTrio(t, store)
@@ -34,7 +35,8 @@ func checkEighthRelease(t *testing.T, store string) {
 	expect(t, n, "POST /v1/take/recent/sliding-recent?cost=201", http.StatusTooManyRequests)
 }
 
-// startTrio starts three nodes on "kv", "redis" or an archive of their disks, and waits until they decide strict limits.
+// startTrio starts three nodes on "kv", "redis" or an archive of their disks, and waits until they
+// decide strict limits.
 func (f fixture) startTrio(t *testing.T, store string) []*process.Node {
 	var nodes []*process.Node
 	switch store {
@@ -49,7 +51,8 @@ func (f fixture) startTrio(t *testing.T, store string) []*process.Node {
 	return nodes
 }
 
-// checkUsageInDeltas checks that takes, credits and resets count once. They are spread over a base and two deltas.
+// checkUsageInDeltas checks that takes, credits and resets count once. They are spread over a base
+// and two deltas.
 func checkUsageInDeltas(n *process.Node) {
 	for _, limit := range []string{"quota", "rate", "decade", "budget"} {
 		for suffix, used := range map[string]float64{"": 123, "-idle": 55, "-first": 8, "-last": 7, "-credited": 300, "-reset": 4} {
@@ -58,8 +61,8 @@ func checkUsageInDeltas(n *process.Node) {
 	}
 }
 
-// checkTombstones checks buckets that were evicted before their customers got a slower plan, under which a stored copy would not have refilled.
-// Only KV still has the obsolete deltas.
+// checkTombstones checks buckets that were evicted before their customers got a slower plan, under
+// which a stored copy would not have refilled. Only KV still has the obsolete deltas.
 func checkTombstones(n *process.Node) {
 	for i := range 6 {
 		awaitBucket(n, fmt.Sprint("burst/back-after-eviction-", i), 999, 7)
@@ -76,7 +79,8 @@ func awaitBucket(n *process.Node, path string, capacity, used float64) {
 	})
 }
 
-// checkVotesInDeltas checks new, changed and withdrawn votes, and a cursor that the release has returned.
+// checkVotesInDeltas checks new, changed and withdrawn votes, and a cursor that the release has
+// returned.
 func checkVotesInDeltas(n *process.Node) {
 	const afterFirst = "XXLs-QAAAAAAAAADAAAAAAAAAAB2b3Rlcy1uZXc"
 	ranking := []rating{{Subject: "votes-new", Up: 3}, {Subject: "votes-changed", Up: 1, Down: 1}}

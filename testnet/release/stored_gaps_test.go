@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkProvisionalLockouts opens the disk of a node that has locked three customers out while its Redis was down. That Redis has the plan of
-// locked-paying, and locked-upgraded got its plan after the lockout had begun.
+// checkProvisionalLockouts opens the disk of a node that has locked three customers out while its
+// Redis was down. That Redis has the plan of locked-paying, and locked-upgraded got its plan after
+// the lockout had begun.
 func checkProvisionalLockouts(t *testing.T) {
 	f, _ := readBilling(t, eleventhRelease, "solo-provisional")
 	f.limits = `compatibility_level: 2
@@ -50,7 +51,8 @@ limits:
 	expect(t, n, "POST /v1/take/login/locked-paying", http.StatusOK)
 }
 
-// checkUnmetVoter opens the disks of two voters that have never met the third. Their sliding window has several cells and an open reservation.
+// checkUnmetVoter opens the disks of two voters that have never met the third. Their sliding window
+// has several cells and an open reservation.
 func checkUnmetVoter(t *testing.T) {
 	f, stored := readBilling(t, eleventhRelease, "trio-unmet")
 	dir := t.TempDir()
@@ -87,7 +89,8 @@ func checkUnmetVoter(t *testing.T) {
 	}
 }
 
-// awaitExport waits until an export of usage succeeds, and has one customer who has used so many tokens.
+// awaitExport waits until an export of usage succeeds, and has one customer who has used so many
+// tokens.
 func awaitExport(n *process.Node, query string, used float64) {
 	n.Eventually(patience, fmt.Sprintf("exports a usage of %v for %s", used, query), func() bool {
 		var export struct{ Usage []struct{ Used float64 } }

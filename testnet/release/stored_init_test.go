@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// init finds the lists of nodes in a directory's files by their exact text, so it must still recognize what a release has written.
+// init finds the lists of nodes in a directory's files by their exact text, so it must still
+// recognize what a release has written.
 func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -57,8 +58,9 @@ func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 	}
 }
 
-// init records the step that each rotation has reached, so it must continue from the record of a release. That record has digests of private keys,
-// which do not belong in testdata, so the release's own program writes the directory.
+// init records the step that each rotation has reached, so it must continue from the record of a
+// release. That record has digests of private keys, which do not belong in testdata, so the
+// release's own program writes the directory.
 func TestInitFinishesTheRotationsOfARelease(t *testing.T) {
 	before, today := released.Binary(t, eleventhRelease), process.Binary(t)
 	t.Parallel()

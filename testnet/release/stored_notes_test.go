@@ -18,8 +18,8 @@ import (
 
 const webhookSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
-// storedNotes is what the fixtures of the fourth release add to storedAccounts. Most of it is stored as notes, which are slots of a bucket that hold
-// metadata instead of a node's usage.
+// storedNotes is what the fixtures of the fourth release add to storedAccounts. Most of it is
+// stored as notes, which are slots of a bucket that hold metadata instead of a node's usage.
 type storedNotes struct {
 	storedAccounts
 	Fixtures map[string]struct {
@@ -30,7 +30,8 @@ type storedNotes struct {
 	SetAside map[string]accountBucket `json:"set_aside"` // the buckets as they were before the config edit that revertEdit undoes
 }
 
-// checkFourthRelease opens a fixture a minute after it was stored. In "killed", the last strict decisions and overrides are only in the journal.
+// checkFourthRelease opens a fixture a minute after it was stored. In "killed", the last strict
+// decisions and overrides are only in the journal.
 func checkFourthRelease(t *testing.T, store string) {
 	var events sync.Map
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { events.Store(r.Header.Get("Webhook-Id"), true) }))
@@ -100,7 +101,8 @@ func checkStepsAndExpiries(t *testing.T, n *process.Node) {
 	}
 }
 
-// revertEdit undoes an edit of the config, and reloads it. The config keeps the previous form of each edited limit in a comment that starts with "# was:".
+// revertEdit undoes an edit of the config, and reloads it. The config keeps the previous form of
+// each edited limit in a comment that starts with "# was:".
 func revertEdit(t *testing.T, n *process.Node) {
 	file := filepath.Join(n.Dir, "config.yaml")
 	text := regexp.MustCompile(`(?m)^.*# was: `).ReplaceAllString(readFile(t, file), "  - ")

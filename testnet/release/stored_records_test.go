@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkNinthRelease opens a fixture that has reservations and idempotency keys beside their buckets, in bases and deltas, and imported ratings.
+// checkNinthRelease opens a fixture that has reservations and idempotency keys beside their
+// buckets, in bases and deltas, and imported ratings.
 func checkNinthRelease(t *testing.T, store string) {
 	f, stored := readBilling(t, ninthRelease, store)
 	nodes := f.startTrio(t, store)
@@ -34,7 +35,8 @@ func checkNinthRelease(t *testing.T, store string) {
 	checkStoredImports(t, n)
 }
 
-// checkStoredImports checks that another import still tells imported votes and totals from votes that were cast or withdrawn.
+// checkStoredImports checks that another import still tells imported votes and totals from votes
+// that were cast or withdrawn.
 func checkStoredImports(t *testing.T, n *process.Node) {
 	for _, want := range []rating{
 		{Subject: "imported-votes", Up: 3, Down: 3},

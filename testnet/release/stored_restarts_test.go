@@ -15,8 +15,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkRestartInAMinority opens a fixture of three killed nodes with shares of quotas, paused queues and undelivered denials. They were a standby,
-// and had copied two lockouts from a backup of the primary.
+// checkRestartInAMinority opens a fixture of three killed nodes with shares of quotas, paused
+// queues and undelivered denials. They were a standby, and had copied two lockouts from a backup of
+// the primary.
 func checkRestartInAMinority(t *testing.T) {
 	var events sync.Map
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { events.Store(r.Header.Get("Webhook-Id"), true) }))
@@ -73,7 +74,8 @@ func checkRestartInAMinority(t *testing.T) {
 	})
 }
 
-// postponePauses moves the ends of the saved pauses, which follow the machine's clock and last at most ten minutes.
+// postponePauses moves the ends of the saved pauses, which follow the machine's clock and last at
+// most ten minutes.
 func postponePauses(t *testing.T, file string, by time.Duration) {
 	var ends map[string]int64 // Unix milliseconds
 	if err := json.Unmarshal([]byte(readFile(t, file)), &ends); err != nil {
@@ -86,7 +88,8 @@ func postponePauses(t *testing.T, file string, by time.Duration) {
 	writeFile(t, file, string(text))
 }
 
-// checkIncompleteSnapshots opens the disk of a node that has never reached its Redis. It must still know that its exports are partial.
+// checkIncompleteSnapshots opens the disk of a node that has never reached its Redis. It must still
+// know that its exports are partial.
 func checkIncompleteSnapshots(t *testing.T) {
 	f, _ := readBilling(t, tenthRelease, "solo-incomplete")
 	f.limits = "compatibility_level: 2\ncluster: fixture\nkeys: {org: {header: X-Org}}\nlimits: [{name: quota, key: org, capacity: 1000, window: lifetime}]\n"

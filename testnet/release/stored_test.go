@@ -28,7 +28,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// storedLimits is the config of the first release's fixtures. Its limits are chosen so that their usage changes as little as possible over time.
+// storedLimits is the config of the first release's fixtures. Its limits are chosen so that their
+// usage changes as little as possible over time.
 const storedLimits = `version: 1
 cluster: fixture
 limits:
@@ -39,7 +40,8 @@ limits:
 ratings: {limit: votes}
 `
 
-// daysStored is the age at which the first release's fixtures are opened. It is within the month of storedAt.
+// daysStored is the age at which the first release's fixtures are opened. It is within the month of
+// storedAt.
 const daysStored = 7
 
 var storedAt = time.Date(2026, 12, 24, 1, 26, 0, 0, time.UTC)
@@ -65,10 +67,12 @@ var stores = map[string]func(fixture, *testing.T) []*process.Node{
 	"backup":  fixture.startFromBackup,
 }
 
-// Nodes of each release have taken, credited, reserved, settled, voted and removed. Today's nodes must restore all of it from every kind of store.
-// The files in testdata/stored are as those nodes left them, except that the snapshots never expire.
+// Nodes of each release have taken, credited, reserved, settled, voted and removed. Today's nodes
+// must restore all of it from every kind of store. The files in testdata/stored are as those nodes
+// left them, except that the snapshots never expire.
 //
-// It runs in the unit tier, so it must not need any other program. The nodes are processes of the test binary.
+// It runs in the unit tier, so it must not need any other program. The nodes are processes of the
+// test binary.
 func TestWhatWasStoredOpensWhole(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes; run without -short")
@@ -117,8 +121,9 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	runConcurrently(t, checks)
 }
 
-// runConcurrently runs subtests that mostly wait for elections and snapshots, eight at a time. With t.Parallel, a machine with two cores would
-// run only two. Each has up to three processes, so many more at once would starve each other on a busy machine.
+// runConcurrently runs subtests that mostly wait for elections and snapshots, eight at a time. With
+// t.Parallel, a machine with two cores would run only two. Each has up to three processes, so many
+// more at once would starve each other on a busy machine.
 func runConcurrently(t *testing.T, subtests map[string]func(*testing.T)) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, 8)
@@ -132,7 +137,8 @@ func runConcurrently(t *testing.T, subtests map[string]func(*testing.T)) {
 	running.Wait()
 }
 
-// open starts nodes on a store, and waits until they have restored it, saved it again, and reach each other.
+// open starts nodes on a store, and waits until they have restored it, saved it again, and reach
+// each other.
 func (f fixture) open(t *testing.T, store string) []*process.Node {
 	nodes := stores[store](f, t)
 	for _, n := range nodes {
@@ -164,7 +170,8 @@ func (f fixture) path(file string) string {
 	return filepath.Join("testdata", "stored", f.release, file)
 }
 
-// starter returns a function that starts a node, with the given text as the persist section of its config. All nodes that it starts share one clock.
+// starter returns a function that starts a node, with the given text as the persist section of its
+// config. All nodes that it starts share one clock.
 func (f fixture) starter(t *testing.T, persist string) func(process.Options) *process.Node {
 	ahead := time.Until(f.clock)
 	return func(o process.Options) *process.Node {
@@ -207,7 +214,8 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 	return nodes
 }
 
-// extract unpacks a .tar.gz file into a directory. The files keep their permissions, but not their owners or times.
+// extract unpacks a .tar.gz file into a directory. The files keep their permissions, but not their
+// owners or times.
 func extract(archive, dir string) error {
 	file, err := os.Open(archive)
 	if err != nil {
@@ -249,7 +257,8 @@ func extract(archive, dir string) error {
 	}
 }
 
-// replaceRosterAddresses rewrites a node's saved member list to use ports that the test owns. Another program may be listening on the recorded ones.
+// replaceRosterAddresses rewrites a node's saved member list to use ports that the test owns.
+// Another program may be listening on the recorded ones.
 func replaceRosterAddresses(t *testing.T, file string) {
 	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(readFile(t, file), func(string) string { return process.FreeAddr(t) })
 	var roster struct{ Entries json.RawMessage }
@@ -334,7 +343,8 @@ type rating struct {
 	Wilson   float64 `json:"wilson_lower_bound"`
 }
 
-// compare checks that a node has all the data that the first release has stored, which is the same in each kind of store.
+// compare checks that a node has all the data that the first release has stored, which is the same
+// in each kind of store.
 func compare(t *testing.T, n *process.Node, members int) {
 	var want struct {
 		Used    map[string]float64 // tokens, by LIMIT/KEY
@@ -365,7 +375,8 @@ func compare(t *testing.T, n *process.Node, members int) {
 	}
 }
 
-// stillUsed reports whether a bucket's current usage (the last parameter) is consistent with its stored usage (the second), given the time that has passed.
+// stillUsed reports whether a bucket's current usage (the last parameter) is consistent with its
+// stored usage (the second), given the time that has passed.
 func stillUsed(bucket string, was, is float64) bool {
 	limit, key, _ := strings.Cut(bucket, "/")
 	switch {

@@ -13,12 +13,13 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// storedToken has the claims {"iss":"fixture","sub":"signed-in","tier":"pro"}, and is signed with the key in the fixtures' jwks.json.
+// storedToken has the claims {"iss":"fixture","sub":"signed-in","tier":"pro"}, and is signed with
+// the key in the fixtures' jwks.json.
 const storedToken = "eyJhbGciOiJFZERTQSIsImtpZCI6IjEifQ.eyJpc3MiOiJmaXh0dXJlIiwic3ViIjoic2lnbmVkLWluIiwidGllciI6InBybyJ9." +
 	"kDVpgg9IdPQ-jd-yIaS-KWNCHS1s3Fni8vTBGboLOM8cuQgGkcCq1Eujk1-ah8cRx8Eaz_6XV08ugVCZozB9Dw"
 
-// checkSixthRelease opens a fixture whose killed nodes have their last strict decisions only in the Raft log. In "trio-alone", the last living node had
-// also recorded usage without a leader.
+// checkSixthRelease opens a fixture whose killed nodes have their last strict decisions only in the
+// Raft log. In "trio-alone", the last living node had also recorded usage without a leader.
 func checkSixthRelease(t *testing.T, store string) {
 	issuer := httptest.NewServer(http.NotFoundHandler()) // so tokens verify only with the saved keys
 	t.Cleanup(issuer.Close)
@@ -52,7 +53,8 @@ func checkSixthRelease(t *testing.T, store string) {
 	}
 }
 
-// checkSlidingWindows checks that takes still count in an ordinary and a strict window, and that refunds and settlements find them.
+// checkSlidingWindows checks that takes still count in an ordinary and a strict window, and that
+// refunds and settlements find them.
 func checkSlidingWindows(t *testing.T, n *process.Node, reservation string) {
 	for _, bucket := range []string{"recent/sliding-recent", "attempts/sliding-attempts"} {
 		awaitUsed(t, n, bucket, 1000)
@@ -64,7 +66,8 @@ func checkSlidingWindows(t *testing.T, n *process.Node, reservation string) {
 	awaitUsed(t, n, "attempts/sliding-attempts", 400)
 }
 
-// checkEditedKeys checks the data from before and after the edits that the comments in config.template describe.
+// checkEditedKeys checks the data from before and after the edits that the comments in
+// config.template describe.
 func checkEditedKeys(t *testing.T, n *process.Node) {
 	expect(t, n, "POST /v1/take/networks/192.0.2.31", http.StatusForbidden) // blocked as a /28
 	expect(t, n, "POST /v1/take/networks/192.0.2.32", http.StatusOK)

@@ -35,14 +35,15 @@ func (r surface) binary(t *testing.T) string {
 	return process.Binary(t)
 }
 
-// section is a part of a list: a command with its flags, or a type with its fields. In testdata/surface the lines below the heading are
-// indented.
+// section is a part of a list: a command with its flags, or a type with its fields. In
+// testdata/surface the lines below the heading are indented.
 type section struct {
 	head  string
 	lines []string
 }
 
-// keeps fails the test if the current code's list lacks something that the release's list has. Additions are allowed.
+// keeps fails the test if the current code's list lacks something that the release's list has.
+// Additions are allowed.
 func (r surface) keeps(t *testing.T, list string, today []section) {
 	t.Helper()
 	if *record != "" {

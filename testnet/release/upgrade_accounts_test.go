@@ -53,8 +53,9 @@ func (w *biller) write(request string) bool {
 	return status == http.StatusOK
 }
 
-// awaitAll waits until all nodes that get requests show the wanted account. Callers wait between changing a plan and a block, because the release c8671d2
-// keeps only one of the two changes if they are concurrent.
+// awaitAll waits until all nodes that get requests show the wanted account. Callers wait between
+// changing a plan and a block, because the release c8671d2 keeps only one of the two changes if
+// they are concurrent.
 func (w *biller) awaitAll(org string, want account) bool {
 	for node, deadline := 0, time.Now().Add(patience); node < len(w.nodes); {
 		_, body, _ := w.ask(node, "GET /v1/usage?org="+org)
@@ -84,8 +85,8 @@ func (w *biller) setUp(org string, unblock bool) bool {
 	return ok
 }
 
-// Plans, blocks and top-ups are written on old and new nodes throughout an upgrade in which one node is rolled back. After each step, all nodes
-// show each of them exactly once.
+// Plans, blocks and top-ups are written on old and new nodes throughout an upgrade in which one
+// node is rolled back. After each step, all nodes show each of them exactly once.
 func TestRollingUpgradeKeepsAccounts(t *testing.T) {
 	tier.Integration(t)
 	before, today := released.Binary(t, secondRelease), process.Binary(t)

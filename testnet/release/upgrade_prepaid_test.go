@@ -19,8 +19,9 @@ limits:
 persist: {snapshot_every: 3s}
 `
 
-// Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit's name is misspelled while that node runs the current
-// code, and corrected after its rollback. So the older release has to recover the balances that the newer one kept for the missing limit.
+// Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit's
+// name is misspelled while that node runs the current code, and corrected after its rollback. So
+// the older release has to recover the balances that the newer one kept for the missing limit.
 func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	tier.Integration(t)
 	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // that release cannot share strict limits with the current code

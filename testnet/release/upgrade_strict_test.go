@@ -92,7 +92,8 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	replace((*process.Node).Stop, today, first, second, last)
 	replace((*process.Node).Stop, before, first, second)
 
-	// The two rolled-back nodes are a majority, but must not decide without the last node, which is now the only voter of the Raft log.
+	// The two rolled-back nodes are a majority, but must not decide without the last node, which is
+	// now the only voter of the Raft log.
 	for _, absence := range []struct{ begin, end func() }{
 		{last.Pause, last.Resume},
 		{last.Stop, func() { restartAs(last, before) }},
@@ -104,7 +105,8 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 		c.spend(c.nodes...)
 	}
 
-	// The last node's disk still has the Raft log from before the rollback, in which it is the only voter. It must not elect itself from that log.
+	// The last node's disk still has the Raft log from before the rollback, in which it is the only
+	// voter. It must not elect itself from that log.
 	replace((*process.Node).Kill, today, last)
 	if last.Metric("openclaw_strict_coordinator") != 0 {
 		t.Error("the log from before the rollback has a leader")
@@ -112,7 +114,8 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	replace((*process.Node).Kill, today, second, first)
 }
 
-// Each version replays the Raft log that the other has left in a crash, and decides together with nodes of the other.
+// Each version replays the Raft log that the other has left in a crash, and decides together with
+// nodes of the other.
 func TestReleasesShareTheRaftLog(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()

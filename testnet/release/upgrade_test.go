@@ -17,7 +17,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// upgradeConfig is a format string for a config. Its arguments are the version, and the capacity of the limit votes.
+// upgradeConfig is a format string for a config. Its arguments are the version, and the capacity of
+// the limit votes.
 const upgradeConfig = `version: %d
 limits:
   - {name: wide, capacity: 10000, refill_rate: 1/d}
@@ -30,8 +31,9 @@ ratings: {limit: votes}
 persist: {snapshot_every: 3s}
 `
 
-// A cluster of each release is upgraded node by node under load, and then one node is rolled back. No request within its limit may be denied, and in
-// the end all nodes must have everything that was acknowledged.
+// A cluster of each release is upgraded node by node under load, and then one node is rolled back.
+// No request within its limit may be denied, and in the end all nodes must have everything that was
+// acknowledged.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Integration(t)
 	for _, release := range releases {
@@ -85,7 +87,8 @@ func rollingUpgrade(t *testing.T, release string) {
 	}
 }
 
-// setUpCustomers creates the state that the first release does not have: a plan, a block, a top-up and a debt.
+// setUpCustomers creates the state that the first release does not have: a plan, a block, a top-up
+// and a debt.
 func setUpCustomers(t *testing.T, n *process.Node) {
 	t.Helper()
 	expect(t, n, `PUT /-/plans/org=pro {"plan":"pro"}`, http.StatusOK)
@@ -116,12 +119,14 @@ func expect(t *testing.T, n *process.Node, request string, status int) {
 	}
 }
 
-// Values that only the first release accepted work today, and nodes of both releases accept the resulting set of limits.
+// Values that only the first release accepted work today, and nodes of both releases accept the
+// resulting set of limits.
 func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
 	tier.Full(t) // it needs the first two releases
 	files := txtar.Parse([]byte(readFile(t, "testdata/configs.txtar"))).Files
 	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
-	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their upgrade.
+	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their
+	// upgrade.
 	today := process.Start(t, process.Options{Config: "version: 2\n" + strings.Replace(string(unchecked), "money: unlimited", "money: lots", 1)})
 	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: released.Binary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
 	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: released.Binary(t, secondRelease)})
@@ -164,7 +169,8 @@ func (b *balancer) replace(t *testing.T, node int, binary string) {
 	time.Sleep(4 * time.Second) // longer than the lease, after which a silent node counts as missing
 }
 
-// awaitRefill waits until every node refills at full speed, and the hot key has been allowed more than its bucket can hold.
+// awaitRefill waits until every node refills at full speed, and the hot key has been allowed more
+// than its bucket can hold.
 func (b *balancer) awaitRefill() {
 	before := b.hot.Load()
 	for _, n := range b.nodes {

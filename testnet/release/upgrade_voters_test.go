@@ -72,8 +72,9 @@ func (c *strictCluster) replaceAll(binary string) {
 	}
 }
 
-// load takes from the limit "load" on the nodes in turn until the test ends. It repeats each take until it is allowed, and the response must count
-// exactly the earlier takes. awaitTake waits for a take that began after the call.
+// load takes from the limit "load" on the nodes in turn until the test ends. It repeats each take
+// until it is allowed, and the response must count exactly the earlier takes. awaitTake waits for a
+// take that began after the call.
 func (c *strictCluster) load() (awaitTake func()) {
 	var taken atomic.Int64
 	var running sync.WaitGroup

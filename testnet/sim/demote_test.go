@@ -25,8 +25,9 @@ func TestADeadFourthNodeLosesItsVote(t *testing.T) {
 	})
 }
 
-// Four nodes split into two pairs. The first pair counts as the majority for ordinary limits, and may take the others' refill votes away. Each pair still
-// holds half of the votes for strict limits, so neither may decide strict requests.
+// Four nodes split into two pairs. The first pair counts as the majority for ordinary limits, and
+// may take the others' refill votes away. Each pair still holds half of the votes for strict
+// limits, so neither may decide strict requests.
 func TestADemotionInAnEvenSplitDecidesNothing(t *testing.T) {
 	playFleet(t, 4, func(f *fleet) {
 		all := f.Machines

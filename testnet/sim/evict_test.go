@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// Two evicted nodes return to one of the three remaining voters. With their old votes, these three would be a second majority.
+// Two evicted nodes return to one of the three remaining voters. With their old votes, these three
+// would be a second majority.
 func TestEvictedNodesReturnWithoutVotes(t *testing.T) {
 	for _, restarts := range []int{0, 1, 4} {
 		play(t, forgetful(), func(t *testing.T, c *sim.Cluster) {

@@ -42,7 +42,8 @@ func TestReadyNodesDecideWhileAVoterLosesOneProtocol(t *testing.T) {
 	}
 }
 
-// decideBehind adds a non-voter, puts a voter behind a firewall, and checks every node that is still ready.
+// decideBehind adds a non-voter, puts a voter behind a firewall, and checks every node that is
+// still ready.
 func (c *strictCluster) decideBehind(f firewall, victim *sim.Machine) {
 	c.retune = func(cfg *config.Config) { cfg.NoVote = true }
 	c.start(c.AddNamed("app", "r"))

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// Two of three voters lose their disks, so the cluster starts a new Raft log. In each run, one node loses power at a different moment of that process.
+// Two of three voters lose their disks, so the cluster starts a new Raft log. In each run, one node
+// loses power at a different moment of that process.
 func TestAFoundingSurvivesAPowerFailure(t *testing.T) {
 	for i := range 12 {
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {

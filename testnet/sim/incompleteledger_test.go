@@ -140,7 +140,8 @@ func (s *sources) provokeLockout() {
 	}
 }
 
-// checkEverythingArrived checks that each node has every customer that was not lost, and has ended their lockouts.
+// checkEverythingArrived checks that each node has every customer that was not lost, and has ended
+// their lockouts.
 func (s *sources) checkEverythingArrived() {
 	deadline := s.Now() + 6*time.Minute // a node with a copy leaves the rest of a store to the next reconciliation
 	for _, m := range s.runningNodes() {

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// The tests in this file check that a response about a strict quota stays true when a node returns. playLedger checks the final balances.
+// The tests in this file check that a response about a strict quota stays true when a node returns.
+// playLedger checks the final balances.
 
 // rejoin ends a partition, and leaves time for whatever the returning node brings to spread.
 func (l *ledger) rejoin() {
@@ -17,7 +18,8 @@ func (l *ledger) rejoin() {
 	l.sleep(6 * time.Second)
 }
 
-// wantBilled resets a quota as an invoicing job would, or repeats that reset, and checks how many tokens it clears.
+// wantBilled resets a quota as an invoicing job would, or repeats that reset, and checks how many
+// tokens it clears.
 func (c *call) wantBilled(want int64) {
 	c.l.t.Helper()
 	c.reset()

@@ -43,8 +43,9 @@ groups:
 
 var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}, "seated": {"plain"}}
 
-// ledgerChains maps the first quota of each spending chain to the quotas that follow it. The ledger records only a chain's total usage, because the
-// division among its quotas depends on the order of concurrent calls.
+// ledgerChains maps the first quota of each spending chain to the quotas that follow it. The ledger
+// records only a chain's total usage, because the division among its quotas depends on the order of
+// concurrent calls.
 var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}, "monthly": {"prepaid", "metered"}}
 
 // creditsOf returns the quota that receives a spending chain's top-ups.
@@ -70,7 +71,8 @@ type ledger struct {
 
 type period struct{ from, to time.Duration }
 
-// playLedger runs the test function story, and then compares the usage on every node with what the callers have recorded.
+// playLedger runs the test function story, and then compares the usage on every node with what the
+// callers have recorded.
 func playLedger(t *testing.T, seed uint64, nodes int, story func(l *ledger)) {
 	t.Helper()
 	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, ledgerYAML, func(c *strictCluster) {
@@ -112,7 +114,8 @@ func (l *ledger) handler(n *node.Node) http.Handler {
 	return l.handlers[n]
 }
 
-// newRequest moves the idempotency key of a top-up into its header, so that a path describes any request.
+// newRequest moves the idempotency key of a top-up into its header, so that a path describes any
+// request.
 func newRequest(method, path string) *http.Request {
 	r := httptest.NewRequest(method, path, nil)
 	if method == "POST" && strings.HasPrefix(path, "/v1/topup/") {
@@ -159,8 +162,9 @@ func (l *ledger) finish() {
 	l.sleep(2 * time.Second)
 }
 
-// audit compares the usage on every node with the ledger. Strict quotas must match at once. For ordinary ones, it waits for gossip's own audit, which
-// runs every three minutes and delivers what was lost in a fault.
+// audit compares the usage on every node with the ledger. Strict quotas must match at once. For
+// ordinary ones, it waits for gossip's own audit, which runs every three minutes and delivers what
+// was lost in a fault.
 func (l *ledger) audit() {
 	wrong := l.differences()
 	for end := l.Now() + 4*time.Minute; onlyOrdinary(wrong) && l.Now() < end; wrong = l.differences() {

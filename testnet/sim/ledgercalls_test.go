@@ -20,7 +20,8 @@ const (
 // invoiced is the customer whose quotas are reset during its calls.
 const invoiced = "invoiced"
 
-// call is one entry of the ledger, and the caller that makes it. It retries as the guide to strict limits says.
+// call is one entry of the ledger, and the caller that makes it. It retries as the guide to strict
+// limits says.
 type call struct {
 	l              *ledger
 	random         *rand.Rand
@@ -63,7 +64,8 @@ func (c *call) buckets() (all []strictBucket) {
 	return all
 }
 
-// amount returns the query parameter for a number of tokens. For a call that does not use a group, the first argument is that parameter's name.
+// amount returns the query parameter for a number of tokens. For a call that does not use a group,
+// the first argument is that parameter's name.
 func (c *call) amount(single string, tokens int64) string {
 	if ledgerGroups[c.name] != nil {
 		single = "tokens"
@@ -90,7 +92,8 @@ func (c *call) path(operation string) string {
 	return path + "&" + c.amount("cost", c.cost)
 }
 
-// post sends one request, with DELETE if the path begins with that. A paused node handles it when it resumes, even if the caller has given up.
+// post sends one request, with DELETE if the path begins with that. A paused node handles it when
+// it resumes, even if the caller has given up.
 func (c *call) post(path string) (r reply) {
 	l, n, response := c.l, c.next, make(chan reply, 1)
 	for ; l.closed.Load(); n = nil {
@@ -190,7 +193,8 @@ func (c *call) refund() reply {
 	return r
 }
 
-// takeAndRefund makes a take and then refunds it, like an application whose work fails after it was allowed.
+// takeAndRefund makes a take and then refunds it, like an application whose work fails after it was
+// allowed.
 func (c *call) takeAndRefund() {
 	allowed := c.insist("take").status == http.StatusOK
 	time.Sleep(time.Duration(c.random.IntN(500)) * time.Millisecond)
@@ -212,8 +216,8 @@ func (c *call) topUpAndRevoke() {
 	c.retry(path, manyTries, func(r reply) bool { return r.status == http.StatusOK })
 }
 
-// grant records an allowed request, so that strictCluster.check can verify that the limit was not exceeded. It does so only for the limit "budget", because
-// no other is small enough to run out.
+// grant records an allowed request, so that strictCluster.check can verify that the limit was not
+// exceeded. It does so only for the limit "budget", because no other is small enough to run out.
 func (c *call) grant(g *grant) {
 	if c.name == "budget" {
 		c.l.record(strictBucket{c.name, c.customer}, g)
@@ -270,8 +274,9 @@ func (c *call) reserve() {
 	g.heldUntil = min(expires, c.l.Now())
 	c.settle(r.ID, used)
 	if c.l.Now() < expires {
-		// The usage counts against the capacity only if it was settled in time. After the expiry, the estimate may have been refunded and spent by others,
-		// and the late usage is allowed to become debt.
+		// The usage counts against the capacity only if it was settled in time. After the expiry,
+		// the estimate may have been refunded and spent by others, and the late usage is allowed to
+		// become debt.
 		g.kept = used
 	}
 }

@@ -12,16 +12,19 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// After random faults, a strict quota counts exactly what its callers have used, and an ordinary one differs only by calls that met a crash.
-// OPENCLAW_LONG=1 plays 1,000 histories. A seed does not fix the order of goroutines, so replay one with -count=20.
+// After random faults, a strict quota counts exactly what its callers have used, and an ordinary
+// one differs only by calls that met a crash. OPENCLAW_LONG=1 plays 1,000 histories. A seed does
+// not fix the order of goroutines, so replay one with -count=20.
 //
-// Callers send takes, refunds, reservations, renewals, charges, credits, top-ups, revocations and invoices to three or five nodes over HTTP, with
-// idempotency keys, and retry as the guides say. One response in eight is lost. Every node's strict usage and top-ups must equal the callers' own
+// Callers send takes, refunds, reservations, renewals, charges, credits, top-ups, revocations and
+// invoices to three or five nodes over HTTP, with idempotency keys, and retry as the guides say.
+// One response in eight is lost. Every node's strict usage and top-ups must equal the callers' own
 // ledger. An ordinary quota may also differ by the calls that met a long absence.
 //
-// Each history has two faults of the network, processes or disks, which begin while requests are in flight. Some outages last longer than idempotency
-// keys are remembered. A sync of the log takes 1, 5 or 60 ms. A power failure truncates the log and the journal to their synced sizes, and leaves other
-// files as they are.
+// Each history has two faults of the network, processes or disks, which begin while requests are in
+// flight. Some outages last longer than idempotency keys are remembered. A sync of the log takes 1,
+// 5 or 60 ms. A power failure truncates the log and the journal to their synced sizes, and leaves
+// other files as they are.
 func TestUsageEqualsTheLedger(t *testing.T) {
 	count := 10
 	if seeds.Long() {
@@ -79,7 +82,8 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 	c := h.strictCluster
 	faults := []func(*sim.Machine){h.blip, h.blip, h.suspend, h.suspend, h.split, h.split, h.handOver, h.crashOne, h.crashAlone, h.crashAll,
 		h.blackout, h.longOutage, h.loseDisk, h.loseDiskInPartition, h.replaceMember, h.restore}
-	// Only the first fault may be restoreOntoEmptyDisks. After an earlier fault, the backup might lack some usage of ordinary quotas.
+	// Only the first fault may be restoreOntoEmptyDisks. After an earlier fault, the backup might
+	// lack some usage of ordinary quotas.
 	first, second := oneOf(c, append(faults, h.restoreOntoEmptyDisks)...), oneOf(c, faults...)
 	if h.seed%25 == 5 { // this fault takes as long to simulate as ten other histories
 		second = h.longAbsence
@@ -87,7 +91,8 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 	return []func(*sim.Machine){first, second}
 }
 
-// load starts the given number of calls, spread over roughly the given duration. If a node is given, each call sends its first request to that node.
+// load starts the given number of calls, spread over roughly the given duration. If a node is
+// given, each call sends its first request to that node.
 func (h *history) load(calls int, within time.Duration, first *node.Node) {
 	for range calls {
 		c, run := h.nextCall()
@@ -182,12 +187,14 @@ func (h *history) replaceMember(m *sim.Machine) {
 	h.shutDown(m)
 }
 
-// risk records that the usage of ordinary quotas during the last d may be lost, so that the final comparison tolerates it.
+// risk records that the usage of ordinary quotas during the last d may be lost, so that the final
+// comparison tolerates it.
 func (h *history) risk(d time.Duration) {
 	h.unshared = append(h.unshared, period{h.Now() - d - 2*time.Second, h.Now()}) // an expiry takes up to 2 s
 }
 
-// crashAfter kills a node or cuts its power. cutOff is how long the node has been partitioned, during which its ordinary usage may be lost.
+// crashAfter kills a node or cuts its power. cutOff is how long the node has been partitioned,
+// during which its ordinary usage may be lost.
 func (h *history) crashAfter(m *sim.Machine, cutOff time.Duration) {
 	h.risk(cutOff)
 	oneOf(h.strictCluster, h.kill, h.cutPower)(m)
@@ -284,8 +291,9 @@ func (h *history) restore(m *sim.Machine) {
 	h.operate(h.victim(), "POST", "/-/restore", file)
 }
 
-// restoreOntoEmptyDisks backs the cluster up, wipes all disks and restores the backup, while calls are in progress. The callers pause between the backup
-// and the restore, because their requests in that time would be lost.
+// restoreOntoEmptyDisks backs the cluster up, wipes all disks and restores the backup, while calls
+// are in progress. The callers pause between the backup and the restore, because their requests in
+// that time would be lost.
 func (h *history) restoreOntoEmptyDisks(m *sim.Machine) {
 	h.Net.Default(delay(h.link.Delay))
 	for h.closed.Store(true); h.underWay.Load() > 0; {

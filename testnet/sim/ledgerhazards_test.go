@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// ledgerRoles runs a test on a leader and two followers, like threeRoles, and also checks the final usage against what the callers have recorded.
+// ledgerRoles runs a test on a leader and two followers, like threeRoles, and also checks the final
+// usage against what the callers have recorded.
 func ledgerRoles(t *testing.T, story func(l *ledger, coordinator, successor, third *sim.Machine)) {
 	playLedger(t, 1, 3, func(l *ledger) {
 		all := l.roles()
@@ -204,8 +205,9 @@ func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 	})
 }
 
-// A reservation of a group has one part per limit. A restarted node that has received only the strict part must still settle the other, although it cannot
-// tell a missing part from a limit that was added to the group later.
+// A reservation of a group has one part per limit. A restarted node that has received only the
+// strict part must still settle the other, although it cannot tell a missing part from a limit that
+// was added to the group later.
 func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
 		l.isolate(third)
@@ -222,8 +224,8 @@ func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 	})
 }
 
-// A charge reaches a leader that is cut off, and its retry is counted and invoiced by the next leader. When the old leader returns, its attempt must not
-// make the charge count again.
+// A charge reaches a leader that is cut off, and its retry is counted and invoiced by the next
+// leader. When the old leader returns, its attempt must not make the charge count again.
 func TestADuplicateChargeIsNotInvoicedTwice(t *testing.T) {
 	for _, name := range []string{"credits", "ended"} {
 		t.Run(name, func(t *testing.T) {
@@ -290,8 +292,9 @@ func TestAKeyedResetOfAnOrdinaryQuotaSurvivesACrash(t *testing.T) {
 	})
 }
 
-// A settlement that arrives before its reservation is gossiped in the plain record format. The reservation of a spending chain then moves the record to the
-// tagged format (see Reservation.Tagged), which is replicated separately, so it must be sent again.
+// A settlement that arrives before its reservation is gossiped in the plain record format. The
+// reservation of a spending chain then moves the record to the tagged format (see
+// Reservation.Tagged), which is replicated separately, so it must be sent again.
 func TestAnEarlySettlementOfAChainIsSentAgain(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
 		l.isolate(third)

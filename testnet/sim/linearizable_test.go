@@ -15,11 +15,12 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Under the faults of the ledger, takes, top-ups and invoices behave as if one machine had executed each of them at some moment between its first
-// request and its final response. OPENCLAW_LONG=1 plays 200 histories.
+// Under the faults of the ledger, takes, top-ups and invoices behave as if one machine had executed
+// each of them at some moment between its first request and its final response. OPENCLAW_LONG=1
+// plays 200 histories.
 //
-// The requests go to a chain of three strict quotas, and Porcupine must find one order of them that explains all of their responses. Reads and cached
-// denials are not covered.
+// The requests go to a chain of three strict quotas, and Porcupine must find one order of them that
+// explains all of their responses. Reads and cached denials are not covered.
 func TestStrictHistoriesAreLinearizable(t *testing.T) {
 	count := 4
 	if seeds.Long() {
@@ -50,7 +51,8 @@ const (
 
 var accountQuotas = [...]string{monthly: "monthly", prepaid: "prepaid", metered: "metered"}
 
-// amounts has a number of tokens for each quota. As the output of an operation, it is what was spent or cleared; a denial spends nothing.
+// amounts has a number of tokens for each quota. As the output of an operation, it is what was
+// spent or cleared; a denial spends nothing.
 type amounts [len(accountQuotas)]int64
 
 // account is the sequential specification of one customer.
@@ -107,8 +109,9 @@ type recorder struct {
 	operations map[string][]porcupine.Operation // by customer
 }
 
-// recordedCustomers is how many customers the operations are spread over. An outage makes many operations concurrent, and the checker's search is
-// exponential in the concurrent operations of one customer.
+// recordedCustomers is how many customers the operations are spread over. An outage makes many
+// operations concurrent, and the checker's search is exponential in the concurrent operations of
+// one customer.
 const recordedCustomers = 3
 
 func (r *recorder) randomOperation() (*call, func(*call)) {

@@ -18,12 +18,15 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// In these tests, 4,000 customers take up to minutes to load from slow links, stores or disks. Nodes also stop or crash during a load.
+// In these tests, 4,000 customers take up to minutes to load from slow links, stores or disks.
+// Nodes also stop or crash during a load.
 //
-// Callers send HTTP requests to every node throughout, and only an unready node may decline. No node may allow a used-up quota or a blocked customer, or
-// deny a paying one. In the end, each node's charges and votes must equal the callers' ledger.
+// Callers send HTTP requests to every node throughout, and only an unready node may decline. No
+// node may allow a used-up quota or a blocked customer, or deny a paying one. In the end, each
+// node's charges and votes must equal the callers' ledger.
 
-// Three voters without a shared store are replaced over narrow links, each as soon as its successor is ready.
+// Three voters without a shared store are replaced over narrow links, each as soon as its successor
+// is ready.
 func TestReplacingAllNodesOverSlowLinksLosesNothing(t *testing.T) {
 	tier.Integration(t)
 	seeds.Run(t, 6, func(t *testing.T, seed uint64) {
@@ -54,7 +57,8 @@ func TestASlowStoreLosesNothing(t *testing.T) {
 	})
 }
 
-// All nodes restart on slow disks. One of three may have lost its disk, and then depends on peers that are still reading theirs.
+// All nodes restart on slow disks. One of three may have lost its disk, and then depends on peers
+// that are still reading theirs.
 func TestSlowDisksLoseNothing(t *testing.T) {
 	seeds.Run(t, 6, func(t *testing.T, seed uint64) {
 		playLoading(t, seed, 1+2*int(seed%2), nil, func(l *loading) {
@@ -69,7 +73,8 @@ func TestSlowDisksLoseNothing(t *testing.T) {
 	})
 }
 
-// loading is a cluster whose nodes load their data slowly. Callers keep calling every running node, ready or not.
+// loading is a cluster whose nodes load their data slowly. Callers keep calling every running node,
+// ready or not.
 type loading struct {
 	*ledger
 	members             []*sim.Machine
@@ -83,7 +88,8 @@ type loading struct {
 	wrong    map[string][]time.Duration // the times of each kind of wrong response
 }
 
-// playLoading runs a story on a populated cluster, and compares the result with the callers' ledger. store may be nil.
+// playLoading runs a story on a populated cluster, and compares the result with the callers'
+// ledger. store may be nil.
 func playLoading(t *testing.T, seed uint64, nodes int, store *sharedStore, story func(*loading)) {
 	file, _, err := config.Parse("", []byte(loadingYAML))
 	must(t, err)
@@ -163,7 +169,8 @@ func (l *loading) isReady(n *node.Node) bool {
 	return l.status(n, "GET", "/readyz", "") == http.StatusOK
 }
 
-// replace replaces the given members by empty nodes at the same time. A single one may keep its name, and then stops first.
+// replace replaces the given members by empty nodes at the same time. A single one may keep its
+// name, and then stops first.
 func (l *loading) replace(old []*sim.Machine) {
 	if len(old) == 1 && l.random.IntN(2) == 0 {
 		l.shutDown(old[0])
@@ -225,7 +232,8 @@ func (l *loading) boot(m *sim.Machine) {
 	time.Sleep(time.Millisecond) // a real node does not listen before Run
 }
 
-// shutDown stops nodes cleanly, and waits for their exit. Like an HTTP server, it first lets the calls in progress finish.
+// shutDown stops nodes cleanly, and waits for their exit. Like an HTTP server, it first lets the
+// calls in progress finish.
 func (l *loading) shutDown(machines ...*sim.Machine) {
 	l.clients.Wait()
 	for _, m := range machines {

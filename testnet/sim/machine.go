@@ -34,13 +34,15 @@ type Machine struct {
 	paused    bool // its refill was paused at the last sample
 }
 
-// zombie is a crashed node that is disconnected but still shutting down, and the data directory that it still uses.
+// zombie is a crashed node that is disconnected but still shutting down, and the data directory
+// that it still uses.
 type zombie struct {
 	ended chan struct{}
 	dir   string
 }
 
-// useUpNames makes a node apply configs with new limit names until it has no room for another name, and then applies the given limits again.
+// useUpNames makes a node apply configs with new limit names until it has no room for another name,
+// and then applies the given limits again.
 func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
 	for i, full := 0, false; !full; i++ {
 		var names []crdt.Definition
@@ -54,8 +56,8 @@ func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
 	return n.Replace(limits, version)
 }
 
-// Stop tells the node on m to stop, as SIGTERM does, and returns without waiting. The node gets no further requests. Ended reports when it has
-// exited.
+// Stop tells the node on m to stop, as SIGTERM does, and returns without waiting. The node gets no
+// further requests. Ended reports when it has exited.
 func (c *Cluster) Stop(m *Machine) {
 	if m.Node == nil {
 		return
@@ -65,8 +67,9 @@ func (c *Cluster) Stop(m *Machine) {
 	m.stop()
 }
 
-// Crash ends the node on m at once, as kill -9 does: it sends nothing more, and the next start finds the disk as it is now. Its goroutines end within
-// a few seconds, and meanwhile use a closed transport and a directory that nothing else reads.
+// Crash ends the node on m at once, as kill -9 does: it sends nothing more, and the next start
+// finds the disk as it is now. Its goroutines end within a few seconds, and meanwhile use a closed
+// transport and a directory that nothing else reads.
 func (c *Cluster) Crash(m *Machine) error {
 	if m.Node == nil {
 		return nil
@@ -117,8 +120,9 @@ func (m *Machine) Buried() bool {
 // Ended reports whether the machine's last node has exited, so that another can start.
 func (m *Machine) Ended() bool { return m.ended == nil || isClosed(m.ended) }
 
-// Fit reports whether the simulated load balancer sends traffic to m, which it does once the node is running and has synced for the first time. A
-// node that has lost its majority reports that it is not ready, but still gets traffic, because that is where bugs would show.
+// Fit reports whether the simulated load balancer sends traffic to m, which it does once the node
+// is running and has synced for the first time. A node that has lost its majority reports that it
+// is not ready, but still gets traffic, because that is where bugs would show.
 func (m *Machine) Fit() bool {
 	if m.Node == nil {
 		return false
@@ -139,7 +143,8 @@ func (c *Cluster) newDir(m *Machine) string {
 	return filepath.Join(c.cfg.Dir, fmt.Sprintf("%s-%d", m.Name, c.dirs))
 }
 
-// copyFiles copies a data directory as it is, including half-written files. It omits the lock file, which belongs to the process.
+// copyFiles copies a data directory as it is, including half-written files. It omits the lock file,
+// which belongs to the process.
 func copyFiles(to, from string) error {
 	entries, err := os.ReadDir(from)
 	if errors.Is(err, os.ErrNotExist) {

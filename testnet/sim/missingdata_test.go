@@ -20,10 +20,12 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// In these tests, empty nodes start without their store, or without the member that has the only copy, and restart meanwhile. No export may be partial.
-// A lockout must end exactly when a larger allowance arrives. Every start must end once the source returns or is removed.
+// In these tests, empty nodes start without their store, or without the member that has the only
+// copy, and restart meanwhile. No export may be partial. A lockout must end exactly when a larger
+// allowance arrives. Every start must end once the source returns or is removed.
 
-// All nodes lose their disks, and start while their store is down or hangs. Later ones copy the incomplete earlier ones.
+// All nodes lose their disks, and start while their store is down or hangs. Later ones copy the
+// incomplete earlier ones.
 func TestStartsWithoutTheStore(t *testing.T) {
 	seeds.Run(t, 9, func(t *testing.T, seed uint64) {
 		playGap(t, seed, []int{3, 1, 2}[seed/3%3], newSharedStore(), func(g *gap) {
@@ -82,7 +84,8 @@ func TestStartsWithoutTheOnlyCopy(t *testing.T) {
 	})
 }
 
-// Two of three nodes lose their disks while the third is down. They know it only as an address in their join list, and start a cluster.
+// Two of three nodes lose their disks while the third is down. They know it only as an address in
+// their join list, and start a cluster.
 func TestStartsWithoutMeetingTheOnlyCopy(t *testing.T) {
 	seeds.Run(t, 6, func(t *testing.T, seed uint64) {
 		playGap(t, seed, 3, nil, func(g *gap) {
@@ -124,7 +127,8 @@ type gap struct {
 	refused  int // exports
 }
 
-// playGap runs a story that ends with the repair of its fault, and checks what callers are told from then on. store may be nil.
+// playGap runs a story that ends with the repair of its fault, and checks what callers are told
+// from then on. store may be nil.
 func playGap(t *testing.T, seed uint64, nodes int, store *sharedStore, story func(*gap)) {
 	file, _, err := config.Parse("", []byte(gapYAML))
 	must(t, err)
@@ -218,7 +222,8 @@ func (g *gap) restart(machines ...*sim.Machine) {
 	}
 }
 
-// goOnWithout lets callers use the nodes while the source is missing. One or all of the nodes may restart meanwhile.
+// goOnWithout lets callers use the nodes while the source is missing. One or all of the nodes may
+// restart meanwhile.
 func (g *gap) goOnWithout() {
 	for round := range gapRounds {
 		running := g.runningMembers()

@@ -128,7 +128,8 @@ func (g *gap) watch(d time.Duration) {
 	}
 }
 
-// awaitComplete waits until every node is ready, exports its data, and does not report that some is missing.
+// awaitComplete waits until every node is ready, exports its data, and does not report that some is
+// missing.
 func (g *gap) awaitComplete() {
 	deadline := g.Now() + 3*time.Minute
 	for _, m := range g.members {
@@ -155,8 +156,8 @@ func (g *gap) takeOne(m *sim.Machine, limit, key string) (status int, isLocked b
 	return w.Code, strings.Contains(w.Body.String(), `"locked":true`)
 }
 
-// provoke exceeds the default of every limit with a new set of customers. Only a larger allowance that the node knows of prevents a lockout, or a
-// strict limit that does not decide.
+// provoke exceeds the default of every limit with a new set of customers. Only a larger allowance
+// that the node knows of prevents a lockout, or a strict limit that does not decide.
 func (g *gap) provoke(m *sim.Machine) {
 	began := map[string]int{}
 	for _, kind := range customerKinds {
@@ -184,7 +185,8 @@ func (g *gap) provoke(m *sim.Machine) {
 	g.note("lockouts on %s: %v", m.Name, began)
 }
 
-// checkLockouts checks on every running node that a lockout has ended exactly if a larger allowance has arrived since it began.
+// checkLockouts checks on every running node that a lockout has ended exactly if a larger allowance
+// has arrived since it began.
 func (g *gap) checkLockouts() {
 	for _, m := range g.runningMembers() {
 		isComplete := g.exports(m) && !g.isLost

@@ -31,7 +31,8 @@ func TestALaterPlanEndsNoLockout(t *testing.T) {
 	})
 }
 
-// Nodes with empty disks decide no strict limit until they have read the store. With only their snapshots lost, the log lets them decide.
+// Nodes with empty disks decide no strict limit until they have read the store. With only their
+// snapshots lost, the log lets them decide.
 func TestStrictLockoutsDuringAGap(t *testing.T) {
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
 		keepsLog := seed/2%2 == 0

@@ -143,8 +143,8 @@ func TestTheDeathOfNonVotersChangesNothing(t *testing.T) {
 	})
 }
 
-// Non-voters come and go so fast that one is always dead but still listed, and another has just started. That must not delay the removal of dead members,
-// or a new voter's vote.
+// Non-voters come and go so fast that one is always dead but still listed, and another has just
+// started. That must not delay the removal of dead members, or a new voter's vote.
 func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		first, dead, added := f.Machines[0], f.Machines[2], f.Add("r")
@@ -174,7 +174,8 @@ func TestShortLivedNonVotersStallNeitherEvictionNorVotes(t *testing.T) {
 	})
 }
 
-// One voter and all non-voters together are more than half of the members, and their wall clocks are wrong. They must not count as a majority.
+// One voter and all non-voters together are more than half of the members, and their wall clocks
+// are wrong. They must not count as a majority.
 func TestNonVotersMakeNoMajority(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		f.ahead["app03"], f.ahead["app04"], f.ahead["app05"], f.ahead["app06"] = time.Hour, time.Hour, time.Hour, time.Hour
@@ -203,8 +204,8 @@ func TestNonVotersMakeNoMajority(t *testing.T) {
 	})
 }
 
-// Two non-voters are cut off together for so long that they are removed, and must catch up when they return. If that made Node.Run fail, closing the
-// cluster would report it.
+// Two non-voters are cut off together for so long that they are removed, and must catch up when
+// they return. If that made Node.Run fail, closing the cluster would report it.
 func TestRemovedNonVotersReturnAndCatchUp(t *testing.T) {
 	playFleet(t, 1, func(f *fleet) {
 		voter, apps := f.Machines[:1], f.startNonVoters(2)
@@ -233,7 +234,8 @@ func TestRemovedNonVotersReturnAndCatchUp(t *testing.T) {
 	})
 }
 
-// The coordinator crashes and returns as a non-voter, with its name and disk. Later the edit is reverted.
+// The coordinator crashes and returns as a non-voter, with its name and disk. Later the edit is
+// reverted.
 func TestAVoterBecomesANonVoterAndBack(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
@@ -304,8 +306,8 @@ func TestVotersRestartWhileDeadNonVotersAreListed(t *testing.T) {
 	}
 }
 
-// A strict key always has an unconfirmed reservation, because each is made before the previous one is confirmed. A non-voter must still see the key's usage
-// grow.
+// A strict key always has an unconfirmed reservation, because each is made before the previous one
+// is confirmed. A non-voter must still see the key's usage grow.
 func TestANonVoterFollowsABusyStrictKey(t *testing.T) {
 	playFleet(t, 3, func(f *fleet) {
 		coordinator, app := f.roles()[0], f.startNonVoters(1)[0]

@@ -13,16 +13,18 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// The promise: when more than half of the voters are intact, have loaded their data, and have reached each other for promiseAfter, each of them is
-// ready, refills, and decides every strict request. A voter stays intact through any crash or power failure, until it leaves or loses its disk.
-// The promise does not apply while the members change.
+// The promise: when more than half of the voters are intact, have loaded their data, and have
+// reached each other for promiseAfter, each of them is ready, refills, and decides every strict
+// request. A voter stays intact through any crash or power failure, until it leaves or loses its
+// disk. The promise does not apply while the members change.
 const (
 	promiseAfter = 10 * time.Second
 	outageBefore = 5 * time.Second // after this time, the other nodes have noticed that a voter is unreachable
 	copiedWithin = 3 * time.Second // a node that has reached the leader for this long has copied its data and its list of voters
 )
 
-// promise checks liveness. It derives what to expect from the injected faults, and not from the nodes' own view of their majority.
+// promise checks liveness. It derives what to expect from the injected faults, and not from the
+// nodes' own view of their majority.
 type promise struct {
 	c      *strictCluster
 	voters []*sim.Machine // nil: the members are changing
@@ -59,8 +61,9 @@ func (s since[K]) lasted(key K, d time.Duration) bool {
 	return holds && time.Since(began) >= d
 }
 
-// watchPromise makes strictCluster.sleep and strictCluster.take check the liveness promise described above. The test must not lose packets, break disks or
-// start a second cluster, because the checker does not model those faults.
+// watchPromise makes strictCluster.sleep and strictCluster.take check the liveness promise
+// described above. The test must not lose packets, break disks or start a second cluster, because
+// the checker does not model those faults.
 func (c *strictCluster) watchPromise() {
 	c.clients.Wait()
 	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{}, joining: since[string]{},
@@ -111,7 +114,8 @@ func (p *promise) fail(n *node.Node, what string) {
 	}
 }
 
-// votersOf returns the voters that a node lists, and whether it reaches a member that is still to get a vote.
+// votersOf returns the voters that a node lists, and whether it reaches a member that is still to
+// get a vote.
 func (p *promise) votersOf(m *sim.Machine) (voters []*sim.Machine, pending bool) {
 	for _, member := range m.Node.Cluster().Members {
 		if member.Voter {
@@ -122,7 +126,8 @@ func (p *promise) votersOf(m *sim.Machine) (voters []*sim.Machine, pending bool)
 	return voters, pending
 }
 
-// followVoters updates which machines have reached the leader for long enough to have its data, and which machines are the voters.
+// followVoters updates which machines have reached the leader for long enough to have its data, and
+// which machines are the voters.
 func (p *promise) followVoters() {
 	c := p.c
 	var coordinator *sim.Machine

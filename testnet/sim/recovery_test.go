@@ -16,10 +16,11 @@ import (
 // betweenRegions has a round trip of 150 ms.
 var betweenRegions = memnet.Link{Delay: 75 * time.Millisecond, SlowStart: true}
 
-// While faults last, a healthy majority decides every request, and no strict limit is exceeded. OPENCLAW_LONG=1 plays 1,000 histories.
+// While faults last, a healthy majority decides every request, and no strict limit is exceeded.
+// OPENCLAW_LONG=1 plays 1,000 histories.
 //
-// The links have round trips of 150 ms and TCP's slow start. The histories include power failures at any moment of an outage, and a lagging voter
-// together with a lost disk and a replacement.
+// The links have round trips of 150 ms and TCP's slow start. The histories include power failures
+// at any moment of an outage, and a lagging voter together with a lost disk and a replacement.
 func TestAHealthyMajorityDecides(t *testing.T) {
 	count := 6
 	if seeds.Long() {
@@ -76,7 +77,8 @@ func (c *strictCluster) loseMinority(ways ...func(*sim.Machine)) (majority []*si
 	return majority
 }
 
-// restartsInAnOutage restarts some or all of a bare majority, in every way, and whether or not it has noticed the outage.
+// restartsInAnOutage restarts some or all of a bare majority, in every way, and whether or not it
+// has noticed the outage.
 func (c *strictCluster) restartsInAnOutage() {
 	majority := c.loseMinority(c.kill, c.isolate)
 	for range 1 + c.random.IntN(2) {
@@ -94,7 +96,8 @@ func (c *strictCluster) restartsInAnOutage() {
 	c.sleep(promiseAfter + strictDeadline)
 }
 
-// lostDiskAndReplacement leaves the latest decisions only on voters that are unreachable, and then starts new nodes that could take over their votes.
+// lostDiskAndReplacement leaves the latest decisions only on voters that are unreachable, and then
+// starts new nodes that could take over their votes.
 func (c *strictCluster) lostDiskAndReplacement() {
 	majority := c.loseMinority(c.isolate)
 	c.sleep(oneOf[time.Duration](c, 1, 3, 7) * time.Second)
@@ -138,8 +141,8 @@ func (c *strictCluster) shiftingFaults() {
 	}
 }
 
-// A voter that cannot reach the leader stays a member when it stops. After its restart it must count toward the Raft majority, even before it has caught
-// up.
+// A voter that cannot reach the leader stays a member when it stops. After its restart it must
+// count toward the Raft majority, even before it has caught up.
 func TestAVoterThatStopsWithoutLeavingKeepsItsVoteInTheLog(t *testing.T) {
 	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
 		all := c.roles()
@@ -160,7 +163,8 @@ const largeYAML = startsYAML + `  - {name: tokens, key: user, capacity: 1000000,
   - {name: slow, key: user, capacity: 10, refill_rate: 1/h, strict: true}
 `
 
-// fill adds the given number of strict items through a node: a tenth each are token buckets and quotas, and the rest are reservations.
+// fill adds the given number of strict items through a node: a tenth each are token buckets and
+// quotas, and the rest are reservations.
 func (c *strictCluster) fill(m *sim.Machine, prefix string, items int) {
 	const workers = 200
 	var all sync.WaitGroup
@@ -193,7 +197,8 @@ func (c *strictCluster) wantFilled(m *sim.Machine, prefix string, items int) {
 	}
 }
 
-// The next leader has 200,000 strict buckets and reservations, and lacks the last 1,000 when the current leader crashes. Later it restarts.
+// The next leader has 200,000 strict buckets and reservations, and lacks the last 1,000 when the
+// current leader crashes. Later it restarts.
 func TestALargeMajorityDecides(t *testing.T) {
 	long(t)
 	playStrict(t, 1, 3, largeYAML, func(c *strictCluster) {
@@ -228,7 +233,8 @@ func TestALargeMajorityDecides(t *testing.T) {
 	})
 }
 
-// Each survivor could leave the cluster if it were the only one to stop. If all left, the dead node would be the last member.
+// Each survivor could leave the cluster if it were the only one to stop. If all left, the dead node
+// would be the last member.
 func TestTheSurvivorsOfACrashRestartTogether(t *testing.T) {
 	for _, nodes := range []int{4, 5} {
 		playStrict(t, 1, nodes, startsYAML, func(c *strictCluster) {
@@ -258,8 +264,9 @@ func TestNodesLeaveTogetherIfAMajorityRemains(t *testing.T) {
 	})
 }
 
-// These seeds each produce a partial cut: the next leader reaches the current one only through a peer (396), the leader reaches only a minority (363), or
-// the majority that it reaches changes during a request (303).
+// These seeds each produce a partial cut: the next leader reaches the current one only through a
+// peer (396), the leader reaches only a minority (363), or the majority that it reaches changes
+// during a request (303).
 func TestAPartialCutDelaysNoRequestBeyondItsDeadline(t *testing.T) {
 	long(t)
 	for _, seed := range []uint64{396, 363, 303} {
@@ -280,7 +287,8 @@ func TestATopUpReachesTheCoordinatorAroundABrokenLink(t *testing.T) {
 	})
 }
 
-// The majority learns of the new member through a link that works in one direction only, and never reaches it.
+// The majority learns of the new member through a link that works in one direction only, and never
+// reaches it.
 func TestANodeThatJoinsTheMinorityDoesNotStopTheMajority(t *testing.T) {
 	playStrictWith(t, &strictCluster{}, 1, 4, startsYAML, func(c *strictCluster) {
 		m := c.Machines

@@ -32,7 +32,8 @@ func (f *fleet) downgradeRoster(m *sim.Machine) {
 	must(f.t, os.WriteFile(file, text, 0o600))
 }
 
-// wantOperator checks that m waits for the missing nodes, and that its readiness and the log have the command that removes them.
+// wantOperator checks that m waits for the missing nodes, and that its readiness and the log have
+// the command that removes them.
 func (f *fleet) wantOperator(m *sim.Machine, missing ...*sim.Machine) {
 	f.t.Helper()
 	f.sleep(30 * time.Second)
@@ -129,8 +130,8 @@ func TestARenamedNodeWaitsUntilItsJoinListIsCorrected(t *testing.T) {
 	})
 }
 
-// A renamed node may take the place of a cluster's sole voter only if it has that voter's data directory. Here it has the directory of another node, whose
-// saved member list also shows one voter.
+// A renamed node may take the place of a cluster's sole voter only if it has that voter's data
+// directory. Here it has the directory of another node, whose saved member list also shows one voter.
 func TestOnlyTheVotersOwnDirectorySucceedsIt(t *testing.T) {
 	for _, how := range []string{"left", "sidecar", "left, older file", "sidecar, older file"} {
 		t.Run(how, func(t *testing.T) {

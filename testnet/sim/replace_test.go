@@ -64,7 +64,8 @@ func TestCrashesWithReplacementsNeverStopTheRefill(t *testing.T) {
 	})
 }
 
-// wantRefilling checks that the machines are ready, and refill at no less than half speed under every policy.
+// wantRefilling checks that the machines are ready, and refill at no less than half speed under
+// every policy.
 func wantRefilling(t *testing.T, when string, machines []*sim.Machine) {
 	t.Helper()
 	for _, m := range machines {
@@ -74,8 +75,8 @@ func wantRefilling(t *testing.T, when string, machines []*sim.Machine) {
 	}
 }
 
-// wantRecovered checks that the machines are ready, refill at full speed, list the replaced members, and allow a strict take.
-// crash is the index of the latest crash.
+// wantRecovered checks that the machines are ready, refill at full speed, list the replaced
+// members, and allow a strict take. crash is the index of the latest crash.
 func wantRecovered(t *testing.T, crash int, machines []*sim.Machine) {
 	t.Helper()
 	for _, m := range machines {
@@ -91,7 +92,8 @@ func wantRecovered(t *testing.T, crash int, machines []*sim.Machine) {
 	}
 }
 
-// A node is cut off and replaced, and the others restart. It stays listed, and returns with what it took.
+// A node is cut off and replaced, and the others restart. It stays listed, and returns with what it
+// took.
 func TestAReplacedMemberReturnsWithItsCounts(t *testing.T) {
 	play(t, sim.Config{Limits: []crdt.Definition{limit("api", 100, "1/h")}}, func(t *testing.T, c *sim.Cluster) {
 		whole(t, c, "a", "b", "c")
@@ -150,7 +152,8 @@ func TestMembersAreListedAndRemovedFromGo(t *testing.T) {
 	})
 }
 
-// Two nodes start at about the same time, and search for each other before one founds the cluster. That time must not be refilled later.
+// Two nodes start at about the same time, and search for each other before one founds the cluster.
+// That time must not be refilled later.
 func TestFoundingTogetherGivesNoExtraRefill(t *testing.T) {
 	for i := range 6 {
 		tune := func(cfg *config.Config) error {

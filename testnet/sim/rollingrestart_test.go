@@ -25,8 +25,8 @@ limits:
   - {name: open-calls, key: user, capacity: 1, in_flight: true, on_partition: open}
 `
 
-// The nodes are in one region or in one each, with or without gossip.voters. Each stops as soon as the previous one is ready, and the first returns just
-// before a window of the quota starts.
+// The nodes are in one region or in one each, with or without gossip.voters. Each stops as soon as
+// the previous one is ready, and the first returns just before a window of the quota starts.
 func TestARollingRestartDeniesNoKindOfOrdinaryLimit(t *testing.T) {
 	file, _, err := config.Parse("", []byte(everyKindYAML))
 	must(t, err)
@@ -68,7 +68,8 @@ func TestARollingRestartDeniesNoKindOfOrdinaryLimit(t *testing.T) {
 	})
 }
 
-// The node is cut off at each moment of its first exchange with its peers. As in any partition, both sides have slowed down within a second.
+// The node is cut off at each moment of its first exchange with its peers. As in any partition,
+// both sides have slowed down within a second.
 func TestANodeThatIsCutOffAsItRestartsAddsNoRefill(t *testing.T) {
 	for after := time.Duration(0); after < 300*time.Millisecond; after += 25 * time.Millisecond {
 		playSized(t, 3, startsYAML, func(c *strictCluster) {
@@ -93,7 +94,8 @@ func TestANodeThatIsCutOffAsItRestartsAddsNoRefill(t *testing.T) {
 	}
 }
 
-// lawfulLoad uses 90% of each rate of everyKindYAML with one key, and all of each other limit with ever new keys.
+// lawfulLoad uses 90% of each rate of everyKindYAML with one key, and all of each other limit with
+// ever new keys.
 type lawfulLoad struct {
 	t       *testing.T
 	cluster *sim.Cluster

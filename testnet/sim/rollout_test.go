@@ -18,7 +18,8 @@ import (
 // rolloutYAML adds a limit that needs the majority of the refill voters.
 const rolloutYAML = strictYAML + "  - {name: ordinary, key: user, capacity: 20, refill_rate: 10}\n"
 
-// rollout is how an orchestrator replaces all running nodes. It knows nothing about them but their readiness.
+// rollout is how an orchestrator replaces all running nodes. It knows nothing about them but their
+// readiness.
 type rollout struct {
 	crashes     int           // nodes that crash first; their replacements are the first new nodes
 	delay       time.Duration // from the crashes to the first start
@@ -26,7 +27,8 @@ type rollout struct {
 	surge       int           // with random names, how many more nodes than usual may run; 0: one stops before the next starts
 }
 
-// rolloutAfterCrash is a random rollout, after as many crashes as the cluster survives. Afterwards, as many nodes run as before.
+// rolloutAfterCrash is a random rollout, after as many crashes as the cluster survives. Afterwards,
+// as many nodes run as before.
 func (c *strictCluster) rolloutAfterCrash() {
 	nodes := len(c.roles())
 	c.awaitVotes()
@@ -40,7 +42,8 @@ func (c *strictCluster) rolloutAfterCrash() {
 	c.rollOut(r)
 }
 
-// awaitVotes waits until every running node is a voter. A node whose vote was taken over during a partition needs a few seconds to get it back.
+// awaitVotes waits until every running node is a voter. A node whose vote was taken over during a
+// partition needs a few seconds to get it back.
 func (c *strictCluster) awaitVotes() {
 	lacksVote := func(m api.Member) bool { return m.State == "alive" && !m.Voter }
 	for deadline := c.Now() + 30*time.Second; slices.ContainsFunc(c.roles()[0].Node.Cluster().Members, lacksVote); c.sleep(100 * time.Millisecond) {
@@ -111,7 +114,8 @@ func (c *strictCluster) awaitReady(machines ...*sim.Machine) {
 	}
 }
 
-// wantVoters checks that the running nodes are the only voters, refill in full, and decide strict requests.
+// wantVoters checks that the running nodes are the only voters, refill in full, and decide strict
+// requests.
 func (c *strictCluster) wantVoters() {
 	c.recover()
 	c.sleep(5 * time.Second)
@@ -169,7 +173,8 @@ func TestRandomRolloutsKeepTheMajority(t *testing.T) {
 	})
 }
 
-// The coordinator's list of voters follows the cluster's a few round trips later. An old node may be killed in between.
+// The coordinator's list of voters follows the cluster's a few round trips later. An old node may
+// be killed in between.
 func TestAReadyNodeIsAStrictVoter(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, _, third *sim.Machine) {
 		c.Net.Default(delay(80 * time.Millisecond))
@@ -196,7 +201,8 @@ func TestReadinessWaitsForNoVoteThatCannotBeGranted(t *testing.T) {
 	})
 }
 
-// A node that starts without a majority is not ready. When the majority returns, its wait for a vote begins.
+// A node that starts without a majority is not ready. When the majority returns, its wait for a
+// vote begins.
 func TestANodeThatStartsWithoutAMajorityStillWaitsForItsVote(t *testing.T) {
 	playStrict(t, 1, 3, rolloutYAML, func(c *strictCluster) {
 		c.kill(c.Machines[2])
@@ -215,8 +221,8 @@ func TestANodeThatStartsWithoutAMajorityStillWaitsForItsVote(t *testing.T) {
 	})
 }
 
-// One voter cannot write its votes file, so it cannot agree to replace a dead member. The new node's vote seems possible but never comes, and its wait for
-// that vote must still end.
+// One voter cannot write its votes file, so it cannot agree to replace a dead member. The new
+// node's vote seems possible but never comes, and its wait for that vote must still end.
 func TestTheWaitForAVoteIsBounded(t *testing.T) {
 	var dirs []string
 	tune := func(c *config.Config) error {

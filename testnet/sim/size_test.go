@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// Clusters in three regions get 300 requests per second, a third of them for one hot key. The test logs the figures of the performance page:
+// Clusters in three regions get 300 requests per second, a third of them for one hot key. The test
+// logs the figures of the performance page:
 //
 //	OPENCLAW_LONG=1 go test ./testnet/sim -v -run TestAccuracyDoesNotDependOnClusterSize
 func TestAccuracyDoesNotDependOnClusterSize(t *testing.T) {

@@ -16,12 +16,14 @@ func slidingLimit(name string, capacity int64, window time.Duration) crdt.Defini
 	return crdt.Definition{Name: name, Capacity: crdt.Milli(capacity) * crdt.Token, Sliding: window, MaxBuckets: 100_000}
 }
 
-// overloadOf returns takes for one key that arrive at random times and nodes, at a multiple of a sliding window's average rate.
+// overloadOf returns takes for one key that arrive at random times and nodes, at a multiple of a
+// sliding window's average rate.
 func overloadOf(d crdt.Definition, times float64) *sim.Flow {
 	return &sim.Flow{ID: judge.ID{Limit: d.Name, Key: "k"}, PerSecond: times * float64(d.Capacity.Whole()) / d.Sliding.Seconds()}
 }
 
-// Each of three nodes is offered three times the limit for 100 windows. Together they admit about 100 capacities.
+// Each of three nodes is offered three times the limit for 100 windows. Together they admit about
+// 100 capacities.
 func TestOneSlidingWindowOnThreeNodes(t *testing.T) {
 	long(t)
 	const windows = 100
@@ -52,12 +54,12 @@ func TestOneSlidingWindowOnThreeNodes(t *testing.T) {
 	}
 }
 
-// With more than eight writers in a bucket, gossip sends single slots instead of the whole bucket. Each slot must bring its writer's cells, the entries in
-// which a sliding window logs recent takes.
+// With more than eight writers in a bucket, gossip sends single slots instead of the whole bucket.
+// Each slot must bring its writer's cells, the entries in which a sliding window logs recent takes.
 func TestTenWritersAgreeOnASlidingWindow(t *testing.T) {
 	long(t)
-	// A sliding window is a token bucket plus a log of recent takes. The load is half of the refill rate, so the token bucket stays full and only the log
-	// has the usage.
+	// A sliding window is a token bucket plus a log of recent takes. The load is half of the refill
+	// rate, so the token bucket stays full and only the log has the usage.
 	const window = 20 * time.Second
 	d := slidingLimit(key.Limit, 2000, window)
 	play(t, sim.Config{Seed: 1, Limits: []crdt.Definition{d}}, func(t *testing.T, c *sim.Cluster) {
@@ -93,7 +95,8 @@ func admittedInLast(c *sim.Cluster, period time.Duration) (tokens int64) {
 	return tokens
 }
 
-// usageOnEachNode returns the used tokens of key, by machine. It fails the test if the bucket is small enough to be gossiped whole.
+// usageOnEachNode returns the used tokens of key, by machine. It fails the test if the bucket is
+// small enough to be gossiped whole.
 func usageOnEachNode(t *testing.T, c *sim.Cluster) (used []int64) {
 	t.Helper()
 	for _, m := range c.Machines {

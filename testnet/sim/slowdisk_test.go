@@ -14,8 +14,9 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// slowDisk changes the time of a node's syncs from 300 ms to final, evenly over the duration ramp. It returns a function that reports whether
-// ten seconds have passed since a sync first took over a second, or since the change if no sync does.
+// slowDisk changes the time of a node's syncs from 300 ms to final, evenly over the duration ramp.
+// It returns a function that reports whether ten seconds have passed since a sync first took over a
+// second, or since the change if no sync does.
 func (c *strictCluster) slowDisk(m *sim.Machine, final, ramp time.Duration) (settled func() bool) {
 	const initial = 300 * time.Millisecond
 	var mu sync.Mutex
@@ -44,7 +45,8 @@ func (c *strictCluster) slowDisk(m *sim.Machine, final, ramp time.Duration) (set
 	}
 }
 
-// takeEverywhere sends a take for a new key to each running node at the given interval. It fails the test if one is denied while required returns true.
+// takeEverywhere sends a take for a new key to each running node at the given interval. It fails
+// the test if one is denied while required returns true.
 func (c *strictCluster) takeEverywhere(d, every time.Duration, required func(*sim.Machine) bool) {
 	for end := c.Now() + d; c.Now() < end; c.sleep(every) {
 		for _, m := range c.Up() {

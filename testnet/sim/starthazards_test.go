@@ -17,7 +17,8 @@ import (
 
 // In all tests of this file, playStrict also fails the test if more was allowed than a limit permits.
 
-// wantWaiting checks that a node is ready, but at once denies a strict take from an unused key, and explains what it is waiting for.
+// wantWaiting checks that a node is ready, but at once denies a strict take from an unused key, and
+// explains what it is waiting for.
 func (c *strictCluster) wantWaiting(m *sim.Machine, why string) {
 	c.t.Helper()
 	began := c.Now()
@@ -136,7 +137,8 @@ func TestNewNodesWaitForTheirStore(t *testing.T) {
 	})
 }
 
-// The old coordinator does not know that it was replaced, and the only node that it reaches has lost its disk.
+// The old coordinator does not know that it was replaced, and the only node that it reaches has
+// lost its disk.
 func TestAWipedVoterMakesNoStrictMajority(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
 		c.isolate(coordinator)
@@ -273,8 +275,8 @@ func TestAStopDoesNotRepayAStrictChargeThatFollowsIt(t *testing.T) {
 	})
 }
 
-// The clock of strict limits must stay level with the quorum clock. An erasure is dated by the quorum clock, and that date is compared with the strict
-// clock's reading in each strict bucket.
+// The clock of strict limits must stay level with the quorum clock. An erasure is dated by the
+// quorum clock, and that date is compared with the strict clock's reading in each strict bucket.
 func TestRestartsDoNotSeparateTheStrictClockFromTheQuorumClock(t *testing.T) {
 	playStrict(t, 1, 1, strictYAML, func(c *strictCluster) {
 		m := c.Machines[0]
@@ -342,8 +344,9 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 			all := c.roles()
 			repair := c.breakDisk(all[role])
-			// This leader's disk fails while its take is in progress, so it never learns whether the take was committed. It must not retry the take itself,
-			// so an undecided one leaves the token for the caller.
+			// This leader's disk fails while its take is in progress, so it never learns whether
+			// the take was committed. It must not retry the take itself, so an undecided one leaves
+			// the token for the caller.
 			if role == 0 && c.take(all[0].Node, "offer", "open", 1).Undecided {
 				c.mustRedeem(all[0], "open")
 			}
@@ -379,8 +382,8 @@ func TestARestartBesideAFailingDiskKeepsStrictLimits(t *testing.T) {
 	}
 }
 
-// A node whose disk fails cannot save the new list of voters, so it keeps reporting an old status. That must not keep the others from replacing a dead
-// leader.
+// A node whose disk fails cannot save the new list of voters, so it keeps reporting an old status.
+// That must not keep the others from replacing a dead leader.
 func TestAFailingDiskDoesNotVouchForADeadCoordinator(t *testing.T) {
 	playStrict(t, 1, 5, strictYAML, func(c *strictCluster) {
 		all := c.roles()

@@ -16,8 +16,9 @@ const startsYAML = strictYAML + `  - {name: ordinary, key: user, capacity: 20, r
   - {name: prepaid, key: user, capacity: 0, window: lifetime, strict: true}
 `
 
-// Whatever starts, and with whatever disk, no strict limit is exceeded, every top-up counts once, strict buckets refill, and the cluster decides
-// again without an operator. OPENCLAW_LONG=1 plays 1,000 histories.
+// Whatever starts, and with whatever disk, no strict limit is exceeded, every top-up counts once,
+// strict buckets refill, and the cluster decides again without an operator. OPENCLAW_LONG=1 plays
+// 1,000 histories.
 func TestStrictLimitsHoldWhenNodesStart(t *testing.T) {
 	count := 6
 	if seeds.Long() {
@@ -57,7 +58,8 @@ func TestStrictLimitsHoldWhenNodesStart(t *testing.T) {
 	})
 }
 
-// billing buys top-ups of one token. It repeats each until two requests have succeeded, to check that the repetition does not count.
+// billing buys top-ups of one token. It repeats each until two requests have succeeded, to check
+// that the repetition does not count.
 type billing struct {
 	*strictCluster
 	sent int
@@ -71,7 +73,8 @@ func (b *billing) topUpMeanwhile() (end func()) {
 		for !isClosed(stop) {
 			b.sent++
 			for successes, deadline := 0, b.Now()+3*time.Minute; successes < 2 && b.Now() < deadline; time.Sleep(150 * time.Millisecond) {
-				// Count only writes with several copies, because a lone node may be the next to lose its disk.
+				// Count only writes with several copies, because a lone node may be the next to
+				// lose its disk.
 				if copies, err := nodetest.TopUp(b.anyNode(random), "prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil && copies > 1 {
 					successes++
 				}
@@ -111,7 +114,8 @@ func (b *billing) wantEachOnce() {
 	}
 }
 
-// wantRefill empties a bucket that has existed since the start, and checks that it is full a second later.
+// wantRefill empties a bucket that has existed since the start, and checks that it is full a second
+// later.
 func (c *strictCluster) wantRefill() {
 	c.loaded = false
 	defer func() { c.loaded = true }()
@@ -151,7 +155,8 @@ func (c *strictCluster) wipe(m *sim.Machine) {
 	c.promise.losesData(m)
 }
 
-// wipeWithList starts a node with an empty disk, under an old or a new name, and often behind a partition.
+// wipeWithList starts a node with an empty disk, under an old or a new name, and often behind a
+// partition.
 func (c *strictCluster) wipeWithList() {
 	all, m := c.roles(), c.victim()
 	if oneOf(c, true, false) {
@@ -174,8 +179,8 @@ func (c *strictCluster) wipeWithList() {
 	c.sleep(oneOf[time.Duration](c, 2, 14) * time.Second) // a node founds a cluster after 10 s
 }
 
-// wipeWithoutList starts a seed node with an empty disk and no join list, so it can learn of the cluster only from its peers. They know it as a
-// member, or from their join lists.
+// wipeWithoutList starts a seed node with an empty disk and no join list, so it can learn of the
+// cluster only from its peers. They know it as a member, or from their join lists.
 func (c *strictCluster) wipeWithoutList() {
 	all := c.shuffled()
 	m, peer := all[0], all[1]
@@ -193,8 +198,8 @@ func (c *strictCluster) wipeWithoutList() {
 	c.sleep(4 * time.Second)
 }
 
-// foundAnother starts a separate cluster, which decides a request and goes through some Raft terms. It is cut off from the first cluster until the caller
-// heals the links.
+// foundAnother starts a separate cluster, which decides a request and goes through some Raft terms.
+// It is cut off from the first cluster until the caller heals the links.
 func (c *strictCluster) foundAnother(size, restarts int) (others []*sim.Machine) {
 	old, store := slices.Clone(c.Machines), c.store
 	c.store = nil // a shared store would give the new cluster the old one's usage
@@ -223,7 +228,8 @@ func (c *strictCluster) awaitDecision(m *sim.Machine) {
 	}
 }
 
-// meetAnotherCluster joins two clusters that have both decided. The newer one gets requests only once all have met.
+// meetAnotherCluster joins two clusters that have both decided. The newer one gets requests only
+// once all have met.
 func (c *strictCluster) meetAnotherCluster() {
 	old := c.roles()
 	others := c.foundAnother(1+c.random.IntN(min(3, max(1, 6-len(old)))), c.random.IntN(3))
@@ -270,7 +276,8 @@ func (c *strictCluster) endAll(end func(*sim.Machine), together bool) []*sim.Mac
 	return all
 }
 
-// restartAll starts all nodes in a random order, with the join list of a cluster that has one seed, or with all of them.
+// restartAll starts all nodes in a random order, with the join list of a cluster that has one seed,
+// or with all of them.
 func (c *strictCluster) restartAll() {
 	crash := oneOf(c, true, false)
 	var all []*sim.Machine

@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// Random clusters never exceed a strict limit, respond within the deadline, and decide again after each fault. OPENCLAW_LONG=1 plays 1,000.
-// A seed fixes the faults and the requests but not the order of goroutines, so replay one with -count=20.
+// Random clusters never exceed a strict limit, respond within the deadline, and decide again after
+// each fault. OPENCLAW_LONG=1 plays 1,000. A seed fixes the faults and the requests but not the
+// order of goroutines, so replay one with -count=20.
 func TestStrictLimitsHoldUnderRandomFaults(t *testing.T) {
 	count := 8
 	if seeds.Long() {
@@ -74,7 +75,8 @@ func (c *strictCluster) partition() {
 	c.note("cut between %v and %v", machineNames(a), machineNames(b))
 }
 
-// sever cuts the links from one group to another. If the test has set strictCluster.cuts, each link loses what one of them drops.
+// sever cuts the links from one group to another. If the test has set strictCluster.cuts, each link
+// loses what one of them drops.
 func (c *strictCluster) sever(from, to []*sim.Machine) {
 	if c.cuts == nil {
 		c.CutOneWay(from, to)

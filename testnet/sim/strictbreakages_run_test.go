@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The simulator detects each broken rule of strict limits, such as publishing an entry before its commit, or sending it before its sync. The test needs
-// -tags mutations.
+// The simulator detects each broken rule of strict limits, such as publishing an entry before its
+// commit, or sending it before its sync. The test needs -tags mutations.
 func TestStrictBreakagesAreCaught(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	must(t, err)

@@ -2,8 +2,9 @@ package sim_test
 
 import "testing"
 
-// strictBreakages are source edits that each remove one rule of the protocol of strict limits, or of a start. The field story names the test that must then fail, and the
-// field law is text that its failure must contain.
+// strictBreakages are source edits that each remove one rule of the protocol of strict limits, or
+// of a start. The field story names the test that must then fail, and the field law is text that
+// its failure must contain.
 var strictBreakages = []breakage{
 	// The log.
 	{name: "publishing before the commit", law: "misbilled: ", story: "TestAnInvoiceOmitsARefundedTake",

@@ -30,8 +30,8 @@ func (c *strictCluster) cutPower(m *sim.Machine) {
 	}
 }
 
-// setSyncTime sets how long a running node needs to sync its log. By default that takes no virtual time, so no fault can fall between a write
-// and its sync.
+// setSyncTime sets how long a running node needs to sync its log. By default that takes no virtual
+// time, so no fault can fall between a write and its sync.
 func setSyncTime(m *sim.Machine, d time.Duration) {
 	nodetest.SetLogSync(m.Node, func(*os.File) error {
 		time.Sleep(d)
@@ -52,8 +52,9 @@ func (c *strictCluster) slowDown(m *sim.Machine) {
 	setSyncTime(m, d)
 }
 
-// Two voters allow a take of a key's only token, and the one with the slow disk loses power right after the response. It then forms a majority with the
-// third voter, which has missed the take. The token must not be allowed again.
+// Two voters allow a take of a key's only token, and the one with the slow disk loses power right
+// after the response. It then forms a majority with the third voter, which has missed the take. The
+// token must not be allowed again.
 func TestADecisionIsOnTwoDisksBeforeItsResponse(t *testing.T) {
 	for role, name := range []string{"a slow leader", "a slow follower"} {
 		t.Run(name, func(t *testing.T) {
@@ -86,9 +87,10 @@ func TestTheOthersDecideBesideAHungDisk(t *testing.T) {
 	}
 }
 
-// onlyOnOneDisk allows two takes of the limit "offer" while one voter is cut off. It then runs the callbacks end and change on one of the two voters that
-// have the takes. That voter restarts, and reaches only the voter that missed them. The key "saved" is only in its snapshot, and the key "last" is the last
-// entry of its Raft log.
+// onlyOnOneDisk allows two takes of the limit "offer" while one voter is cut off. It then runs the
+// callbacks end and change on one of the two voters that have the takes. That voter restarts, and
+// reaches only the voter that missed them. The key "saved" is only in its snapshot, and the key
+// "last" is the last entry of its Raft log.
 func (c *strictCluster) onlyOnOneDisk(role int, end, change func(*sim.Machine)) (lagging, unreachable *sim.Machine) {
 	all := c.roles()
 	m, unreachable, lagging := all[role], all[1-role], all[2]
@@ -217,8 +219,8 @@ func TestAVoterCountsAfterAFailedStartInAnOutage(t *testing.T) {
 	})
 }
 
-// A node that runs without its disk may confirm takes that the Raft log on that disk lacks. When it gets the disk back, it must not form a majority with a
-// voter that has also missed those takes.
+// A node that runs without its disk may confirm takes that the Raft log on that disk lacks. When it
+// gets the disk back, it must not form a majority with a voter that has also missed those takes.
 func TestARunFromMemoryLosesNoDecision(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, leader, m, lagging *sim.Machine) {
 		c.isolate(lagging)

@@ -14,7 +14,8 @@ import (
 
 // In all tests of this file, playStrict also fails the test if more was allowed than a limit permits.
 
-// threeRoles runs a story on three nodes: the leader and its two followers. Either of them may win the next election.
+// threeRoles runs a story on three nodes: the leader and its two followers. Either of them may win
+// the next election.
 func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successor, third *sim.Machine)) {
 	playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 		all := c.roles()
@@ -28,7 +29,8 @@ func (c *strictCluster) isolate(m *sim.Machine) {
 	c.sever(c.Machines, []*sim.Machine{m})
 }
 
-// leaveBehind isolates a node until its streams have closed. Otherwise they would deliver later entries as soon as the link is healed.
+// leaveBehind isolates a node until its streams have closed. Otherwise they would deliver later
+// entries as soon as the link is healed.
 func (c *strictCluster) leaveBehind(m *sim.Machine) {
 	c.isolate(m)
 	c.sleep(outageBefore)
@@ -67,8 +69,8 @@ func TestTwoOfFiveVotersReleaseNothing(t *testing.T) {
 	})
 }
 
-// A follower forwards a take to the leader again, because the commit is slow or the leader has changed. The take must count once, even without an
-// idempotency key.
+// A follower forwards a take to the leader again, because the commit is slow or the leader has
+// changed. The take must count once, even without an idempotency key.
 func TestATakeWithoutAKeyCountsOnce(t *testing.T) {
 	for name, fault := range map[string]func(c *strictCluster, leader, origin *sim.Machine){
 		"a slow leader": func(_ *strictCluster, leader, _ *sim.Machine) { setSyncTime(leader, 600*time.Millisecond) },
@@ -228,7 +230,8 @@ func TestOnlyTheCoordinatorRefundsToAStrictLimit(t *testing.T) {
 	})
 }
 
-// overload sends a request every interval, to each running node in turn, and returns the latencies of those that were allowed.
+// overload sends a request every interval, to each running node in turn, and returns the latencies
+// of those that were allowed.
 func (c *strictCluster) overload(d, interval time.Duration, allows func(n *node.Node, i int) bool) (latencies []time.Duration) {
 	for i, end := 0, c.Now()+d; c.Now() < end; i++ {
 		up := c.Up()

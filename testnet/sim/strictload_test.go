@@ -60,7 +60,8 @@ type strictCluster struct {
 
 type strictBucket struct{ limit, key string }
 
-// grant is an allowed request. It was decided at some moment between the times in the fields start and end.
+// grant is an allowed request. It was decided at some moment between the times in the fields start
+// and end.
 type grant struct {
 	start, end time.Duration
 	tokens     int64
@@ -68,7 +69,8 @@ type grant struct {
 	kept       int64         // tokens that stay used after that
 }
 
-// playStrict starts the given number of nodes, runs a test, and checks that no strict limit was exceeded.
+// playStrict starts the given number of nodes, runs a test, and checks that no strict limit was
+// exceeded.
 func playStrict(t *testing.T, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
 	t.Helper()
 	playStrictWith(t, &strictCluster{}, seed, nodes, yaml, story)
@@ -159,7 +161,8 @@ func requestOneOf[T any](c *strictCluster, choices ...T) T {
 	return choices[c.traffic.IntN(len(choices))]
 }
 
-// request makes one random request. The keys of quotas change over time, so that every fault meets some that are about to run out.
+// request makes one random request. The keys of quotas change over time, so that every fault meets
+// some that are about to run out.
 func (c *strictCluster) request(random *rand.Rand) {
 	recent := func(every time.Duration, keys int) string { return fmt.Sprint(int(c.Now()/every) - random.IntN(keys)) }
 	n := c.anyNode(random)
@@ -183,7 +186,8 @@ func (c *strictCluster) request(random *rand.Rand) {
 
 const offerEvery = 150 * time.Millisecond
 
-// offerAtRisk returns a key of the limit "offer": a new one, or one that was used just before an earlier fault, which may have lost its take.
+// offerAtRisk returns a key of the limit "offer": a new one, or one that was used just before an
+// earlier fault, which may have lost its take.
 func (c *strictCluster) offerAtRisk(random *rand.Rand) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -236,7 +240,8 @@ func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d lim
 	return d
 }
 
-// reserve makes a reservation, perhaps renews it, and then settles it or lets it expire. Each step goes to a random node.
+// reserve makes a reservation, perhaps renews it, and then settles it or lets it expire. Each step
+// goes to a random node.
 func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64) {
 	var id string
 	var expires time.Duration
@@ -279,8 +284,9 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	c.timed(func() {
 		n := c.anyNode(random)
 		if s, err := n.Settle(id, used); err == nil && s.Applied && !c.isKilled(n) && c.Now() < expires {
-			// The usage counts against the capacity only if it was settled in time. After the expiry, the estimate may have been refunded and spent by
-			// others, and the late usage is allowed to become debt.
+			// The usage counts against the capacity only if it was settled in time. After the
+			// expiry, the estimate may have been refunded and spent by others, and the late usage
+			// is allowed to become debt.
 			g.kept = used
 		}
 	})
@@ -357,10 +363,12 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 	}
 }
 
-// clockLead is by how much the clock of a new coordinator can be ahead of its predecessor's: one network delay, with its jitter.
+// clockLead is by how much the clock of a new coordinator can be ahead of its predecessor's: one
+// network delay, with its jitter.
 const clockLead = 45 * time.Millisecond
 
-// takenAbove describes an interval in which more than capacity + rate × length was allowed, if there is one. grants are sorted by their end.
+// takenAbove describes an interval in which more than capacity + rate × length was allowed, if
+// there is one. grants are sorted by their end.
 func takenAbove(grants []*grant, capacity int64, rate float64) string {
 	for _, first := range grants {
 		var sum int64
@@ -376,7 +384,8 @@ func takenAbove(grants []*grant, capacity int64, rate float64) string {
 	return ""
 }
 
-// heldAbove describes a moment at which more than the capacity was used or reserved, if there is one. grants are sorted by their end.
+// heldAbove describes a moment at which more than the capacity was used or reserved, if there is
+// one. grants are sorted by their end.
 func heldAbove(grants []*grant, capacity int64) string {
 	for i, last := range grants {
 		var sum int64

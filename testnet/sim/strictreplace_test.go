@@ -18,7 +18,8 @@ func (c *strictCluster) addApartFrom(others ...*sim.Machine) *sim.Machine {
 	return m
 }
 
-// wantAdvice checks that a node names the missing node, and the command that ends its wait for strict limits.
+// wantAdvice checks that a node names the missing node, and the command that ends its wait for
+// strict limits.
 func (c *strictCluster) wantAdvice(m, missing *sim.Machine, command string) {
 	c.t.Helper()
 	got := m.Node.Cluster().StrictUnavailable
@@ -27,8 +28,9 @@ func (c *strictCluster) wantAdvice(m, missing *sim.Machine, command string) {
 	}
 }
 
-// replaceOnlyHolder lets the first two machines allow a take while the third is cut off. Then the second loses its disk, so only the first has the take.
-// The first is cut off, and a new node gets its vote. The cluster must wait for it instead of allowing the token again.
+// replaceOnlyHolder lets the first two machines allow a take while the third is cut off. Then the
+// second loses its disk, so only the first has the take. The first is cut off, and a new node gets
+// its vote. The cluster must wait for it instead of allowing the token again.
 func (c *strictCluster) replaceOnlyHolder(holder, wiped, lagging *sim.Machine) {
 	c.isolate(lagging)
 	c.sleep(2 * time.Second)

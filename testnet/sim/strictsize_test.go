@@ -8,9 +8,10 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// The strict limit "offer" allows one take per user, ever. When all nodes take for the same user at once, exactly one must be allowed, both before and
-// after the leader crashes. Decisions must resume within 2 s of the crash, and the first user must still be denied. The cluster has 7 nodes, or 100 with
-// OPENCLAW_LONG=1.
+// The strict limit "offer" allows one take per user, ever. When all nodes take for the same user at
+// once, exactly one must be allowed, both before and after the leader crashes. Decisions must
+// resume within 2 s of the crash, and the first user must still be denied. The cluster has 7 nodes,
+// or 100 with OPENCLAW_LONG=1.
 func TestALargeStrictClusterFailsOver(t *testing.T) {
 	nodes := 7
 	if seeds.Long() {

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// The short window ends many times during a fault. The long one outlasts an election, so a new leader needs the old leader's log of recent takes.
+// The short window ends many times during a fault. The long one outlasts an election, so a new
+// leader needs the old leader's log of recent takes.
 const strictSlidingYAML = strictYAML + `
   - {name: short, key: user, capacity: 4, window: 1s, sliding: true, strict: true}
   - {name: long, key: user, capacity: 10, window: 8s, sliding: true, strict: true}
@@ -27,7 +28,8 @@ var slidingLimits = map[string]struct {
 	window   time.Duration
 }{"short": {4, time.Second}, "long": {10, 8 * time.Second}}
 
-// A seed fixes the faults and the requests but not the order of goroutines, so replay one with -count=20.
+// A seed fixes the faults and the requests but not the order of goroutines, so replay one with
+// -count=20.
 func TestStrictSlidingWindowsHoldUnderRandomFaults(t *testing.T) {
 	count := 3
 	if seeds.Long() {
@@ -52,7 +54,8 @@ func TestStrictSlidingWindowsHoldUnderRandomFaults(t *testing.T) {
 	})
 }
 
-// The leader crashes or is cut off, and stays away. The other two decide every request, and allow most of the limit.
+// The leader crashes or is cut off, and stays away. The other two decide every request, and allow
+// most of the limit.
 func TestAHealthyMajorityServesAStrictSlidingWindow(t *testing.T) {
 	for name, lose := range map[string]func(*strictCluster, *sim.Machine){"crash": (*strictCluster).kill, "partition": (*strictCluster).isolate} {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +88,8 @@ func TestAHealthyMajorityServesAStrictSlidingWindow(t *testing.T) {
 	}
 }
 
-// slidingCluster records the takes of sliding windows apart from the other grants, which strictCluster.check would judge as quotas.
+// slidingCluster records the takes of sliding windows apart from the other grants, which
+// strictCluster.check would judge as quotas.
 type slidingCluster struct {
 	*strictCluster
 	allowed map[strictBucket][]*grant // guarded by strictCluster.mu
@@ -134,8 +138,8 @@ func (c *slidingCluster) underLoad(story func()) {
 	story()
 }
 
-// takeAtRandom sends one take to a random node. One key is always overloaded. The others are new every two seconds and used for six, so that
-// each fault meets a window that has just been filled.
+// takeAtRandom sends one take to a random node. One key is always overloaded. The others are new
+// every two seconds and used for six, so that each fault meets a window that has just been filled.
 func (c *slidingCluster) takeAtRandom(random *rand.Rand) {
 	b := strictBucket{[]string{"short", "long"}[random.IntN(2)], "busy"}
 	if random.IntN(2) == 0 {
@@ -157,7 +161,8 @@ func (c *slidingCluster) takeAtRandom(random *rand.Rand) {
 	})
 }
 
-// crashAll crashes all nodes at once, so that the sliding windows' logs of recent takes must be restored from disk.
+// crashAll crashes all nodes at once, so that the sliding windows' logs of recent takes must be
+// restored from disk.
 func (c *slidingCluster) crashAll() {
 	all := c.roles()
 	for _, m := range all {
@@ -169,8 +174,9 @@ func (c *slidingCluster) crashAll() {
 	}
 }
 
-// checkWindows fails the test if the takes that were both sent and answered within some period of a window's length exceed its capacity. It
-// also fails if no period has reached the capacity, because such a run proves nothing.
+// checkWindows fails the test if the takes that were both sent and answered within some period of a
+// window's length exceed its capacity. It also fails if no period has reached the capacity, because
+// such a run proves nothing.
 func (c *slidingCluster) checkWindows() {
 	most := map[string]int64{}
 	for b, grants := range c.allowed {
@@ -192,7 +198,8 @@ func (c *slidingCluster) checkWindows() {
 	}
 }
 
-// tokensBetween returns the tokens of the grants that both started and ended within the interval [from, to).
+// tokensBetween returns the tokens of the grants that both started and ended within the interval
+// [from, to).
 func tokensBetween(grants []*grant, from, to time.Duration) (tokens int64) {
 	for _, g := range grants {
 		if g.start >= from && g.end < to {

@@ -44,7 +44,8 @@ func TestAStrictLimitIsServedUnderOverload(t *testing.T) {
 	}
 }
 
-// bytesReplicated returns what gossip has sent, and what the followers have written to their logs. Stats does not count the log's streams.
+// bytesReplicated returns what gossip has sent, and what the followers have written to their logs.
+// Stats does not count the log's streams.
 func (c *strictCluster) bytesReplicated() int {
 	bytes := int(bytesSent(c.Cluster))
 	for _, m := range c.roles()[1:] {

@@ -43,7 +43,8 @@ func (c *strictCluster) wantMembers(members ...*sim.Machine) {
 	}
 }
 
-// wantService checks that nodes are ready, refill at the full rate, and remember the offer that ann has used.
+// wantService checks that nodes are ready, refill at the full rate, and remember the offer that ann
+// has used.
 func (c *strictCluster) wantService(machines ...*sim.Machine) {
 	c.t.Helper()
 	c.awaitReady(machines...)
@@ -117,8 +118,9 @@ const nearlyFullYAML = strictYAML + `  - {name: shared, key: user, capacity: 25,
   - {name: exact, key: user, capacity: 100, refill_rate: 50, strict: true}
 `
 
-// Each node stops as soon as the previous one is ready. The ordinary limit has a burst of half a second. The strict one has two seconds, because
-// the requests that wait for a new leader arrive together.
+// Each node stops as soon as the previous one is ready. The ordinary limit has a burst of half a
+// second. The strict one has two seconds, because the requests that wait for a new leader arrive
+// together.
 func TestARollingRestartDeniesNothing(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		for _, link := range []memnet.Link{delay(time.Millisecond), betweenRegions} {
@@ -141,7 +143,8 @@ func TestARollingRestartDeniesNothing(t *testing.T) {
 	}
 }
 
-// loadAt90Percent sends 45 takes a second to each limit of nearlyFullYAML until done returns true, and fails the test if one is denied.
+// loadAt90Percent sends 45 takes a second to each limit of nearlyFullYAML until done returns true,
+// and fails the test if one is denied.
 func (c *strictCluster) loadAt90Percent(done func() bool) {
 	for deadline := c.Now() + time.Minute; !done(); c.sleep(time.Second / 45) {
 		if c.Now() > deadline {
@@ -276,7 +279,8 @@ func TestNodesAreReplacedUnderNewNames(t *testing.T) {
 	}
 }
 
-// The new nodes have no join list but each other, as when DNS knows only some of the names. A non-voter is there from the start.
+// The new nodes have no join list but each other, as when DNS knows only some of the names. A
+// non-voter is there from the start.
 func TestNewNodesWaitUntilEnoughHaveMet(t *testing.T) {
 	playSized(t, 1, startsYAML, func(c *strictCluster) {
 		c.stop(c.Machines[0])

@@ -13,14 +13,16 @@ import (
 	"github.com/openclaw/edge/testnet/sim"
 )
 
-// sizedHistory is a history of a cluster with gossip.voters. Its faults add up, because nothing is repaired between them.
+// sizedHistory is a history of a cluster with gossip.voters. Its faults add up, because nothing is
+// repaired between them.
 type sizedHistory struct {
 	*history
 	lostDisk *sim.Machine // nil: none yet
 }
 
-// With gossip.voters, clean stops, crashes, one lost disk, partitions and changes of the setting mix. Usage equals the ledger, a healthy majority decides
-// every request, and nothing needs an operator. OPENCLAW_LONG=1 plays 1,000 histories.
+// With gossip.voters, clean stops, crashes, one lost disk, partitions and changes of the setting
+// mix. Usage equals the ledger, a healthy majority decides every request, and nothing needs an
+// operator. OPENCLAW_LONG=1 plays 1,000 histories.
 func TestAClusterOfAKnownSizeKeepsItsLedger(t *testing.T) {
 	count := 8
 	if seeds.Long() {
@@ -53,7 +55,8 @@ func (s *sizedHistory) strictCall() (*call, func(*call)) {
 	return s.newCall(requestOneOf(c, "credits", "both", "plan"), "hot", cost), requestOneOf(c, (*call).reserve, (*call).take, (*call).charge)
 }
 
-// step makes one change under load, and then lets up to 16 s pass, in which only the checks of the promise send requests.
+// step makes one change under load, and then lets up to 16 s pass, in which only the checks of the
+// promise send requests.
 func (s *sizedHistory) step() {
 	changes := []func(){s.stopOne, s.stopOne, s.stopInTurn, s.stopTogether, s.crash, s.partition, s.HealAll, s.startSome, s.loseOneDisk, s.resize}
 	if 2*len(s.roles()) <= len(s.Machines) {
@@ -85,7 +88,8 @@ func (s *sizedHistory) stopOne() { s.shutDown(s.victim()) }
 
 func (s *sizedHistory) crash() { oneOf(s.strictCluster, s.kill, s.cutPower)(s.victim()) }
 
-// stopInTurn stops all nodes, and sends calls to each one that remains. The last one may then lose its disk.
+// stopInTurn stops all nodes, and sends calls to each one that remains. The last one may then lose
+// its disk.
 func (s *sizedHistory) stopInTurn() {
 	all := s.shuffled()
 	last := all[len(all)-1]
@@ -137,7 +141,8 @@ func (s *sizedHistory) wipeOnce(m *sim.Machine) {
 	}
 }
 
-// resize raises the setting to five and starts the new nodes, or lowers it to three, after which two nodes may leave.
+// resize raises the setting to five and starts the new nodes, or lowers it to three, after which
+// two nodes may leave.
 func (s *sizedHistory) resize() {
 	if s.voters == 5 {
 		s.setVoters(3)

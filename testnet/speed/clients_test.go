@@ -36,8 +36,8 @@ const (
 	tokenLines = "api: {token_env: " + tokenEnv + "}\n"
 )
 
-// clientCalls has the start of each request in testdata/CLIENT.http: a take, a take that describes an HTTP request as middleware does, a reservation and
-// its settlement.
+// clientCalls has the start of each request in testdata/CLIENT.http: a take, a take that describes
+// an HTTP request as middleware does, a reservation and its settlement.
 var clientCalls = []string{"POST /v1/take/one/", "POST /v1/take/writes", "POST /v1/reserve/", "POST /v1/settle/"}
 
 // The real clients stay on the fast path, and send the requests that BenchmarkHTTP replays.
@@ -80,7 +80,8 @@ func TestClientsUseTheFastPath(t *testing.T) {
 			if c.name == "aiohttp" { // its headers depend on its version
 				return
 			}
-			// The scripts lengthen the default timeout for a busy machine. Setting a timeout instead would change which headers are sent.
+			// The scripts lengthen the default timeout for a busy machine. Setting a timeout
+			// instead would change which headers are sent.
 			sent = strings.ReplaceAll(sent, "X-RateLimit-Timeout: 60000\r", "X-RateLimit-Timeout: 250\r")
 			if os.Getenv("OPENCLAW_UPDATE") != "" {
 				writeFile(t, "testdata", c.name+".http", strings.ReplaceAll(sent, "\r\n", "\n"))
@@ -146,7 +147,8 @@ var (
 	generatedKey = regexp.MustCompile(`openclaw-generated-([0-9a-f-]{32,36}|[A-Z2-7]{26})`)
 )
 
-// maskKey replaces each random character of a generated idempotency key by #, which settleScript fills in.
+// maskKey replaces each random character of a generated idempotency key by #, which settleScript
+// fills in.
 func maskKey(key string) string {
 	const prefix = "openclaw-generated-"
 	return prefix + strings.Repeat("#", len(key)-len(prefix))
@@ -154,7 +156,8 @@ func maskKey(key string) string {
 
 var reservationID = regexp.MustCompile(`/v1/settle/[^? ]+`)
 
-// record lets a client call a node through a fast path that has no net/http behind it. It returns the last request of each of clientCalls.
+// record lets a client call a node through a fast path that has no net/http behind it. It returns
+// the last request of each of clientCalls.
 func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url string) error) (string, error) {
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

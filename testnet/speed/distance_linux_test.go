@@ -16,8 +16,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// distance carries the IP packets between nodes through TUN devices, and delays them. Unlike a relay, it leaves the handshake and the slow start of
-// TCP in effect, and unlike netem, it needs no kernel module.
+// distance carries the IP packets between nodes through TUN devices, and delays them. Unlike a
+// relay, it leaves the handshake and the slow start of TCP in effect, and unlike netem, it needs no
+// kernel module.
 type distance struct {
 	devices map[string]*os.File       // by the address of the node
 	cut     atomic.Pointer[[2]string] // the source and the destination of packets that are dropped

@@ -1,5 +1,6 @@
-// Package speed compares a node with the fastest programs of their kind. The two run alternately, and the result is their ratio, because noise on the
-// machine slows both down alike. CI does not run the benchmarks:
+// Package speed compares a node with the fastest programs of their kind. The two run alternately,
+// and the result is their ratio, because noise on the machine slows both down alike. CI does not
+// run the benchmarks:
 //
 //	go test ./testnet/speed -run '^$' -bench . -benchtime 1x
 //

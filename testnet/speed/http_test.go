@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// Both servers enforce the same limits, none of which denies the load. An allowed request costs a node more than a denied one, as it
-// changes a bucket, which is then replicated and saved.
+// Both servers enforce the same limits, none of which denies the load. An allowed request costs a
+// node more than a denied one, as it changes a bucket, which is then replicated and saved.
 const (
 	edgeLimits = `
 version: 1
@@ -61,8 +61,9 @@ var (
 	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients, and a seventh in BenchmarkProxied")
 )
 
-// wrkScript sends the requests of 100,000 users in a random order. In the request template, it replaces u123 by the user's name. A template that has u123
-// twice may also have ORG after them, which becomes the number of one of 1,000 orgs.
+// wrkScript sends the requests of 100,000 users in a random order. In the request template, it
+// replaces u123 by the user's name. A template that has u123 twice may also have ORG after them,
+// which becomes the number of one of 1,000 orgs.
 const wrkScript = `
 local template, users, n = (%q):gsub("%%%%", "%%%%%%%%"):gsub("u123", "u%%%%d"):gsub("ORG", "%%%%d"), {}, 0
 function init()
@@ -101,11 +102,12 @@ type deployment struct {
 	tls, token bool
 }
 
-// BenchmarkHTTP divides the CPU time of a request by that of nginx's limit_req. The servers run on one core, and wrk on the other one
-// with 32 connections. In a cluster, one node gets all requests, and the CPU time is that of all nodes.
+// BenchmarkHTTP divides the CPU time of a request by that of nginx's limit_req. The servers run on
+// one core, and wrk on the other one with 32 connections. In a cluster, one node gets all requests,
+// and the CPU time is that of all nodes.
 //
-// The rows of the clients replay testdata/CLIENT.http. They also divide a described take, and a reservation together with its settlement,
-// by a plain take.
+// The rows of the clients replay testdata/CLIENT.http. They also divide a described take, and a
+// reservation together with its settlement, by a plain take.
 func BenchmarkHTTP(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset")
 	const head = " HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n"
@@ -134,8 +136,10 @@ func BenchmarkHTTP(b *testing.B) {
 	}
 }
 
-// compare runs the servers alternately, and reports the ratio of their CPU time per request. It returns the nanoseconds per request in each round: for
-// nginx, for the nodes, and for a separate set of nodes under each additional wrk script. The build in OPENCLAW_BASELINE, if that is set, comes last.
+// compare runs the servers alternately, and reports the ratio of their CPU time per request. It
+// returns the nanoseconds per request in each round: for nginx, for the nodes, and for a separate
+// set of nodes under each additional wrk script. The build in OPENCLAW_BASELINE, if that is set,
+// comes last.
 func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
@@ -145,7 +149,8 @@ func (d deployment) compare(b *testing.B, request string, more ...string) (ns []
 	for range more { // each script gets its own nodes, so that it does not pay for the snapshots and garbage of another
 		servers = append(servers, d.startNodes(b, process.Binary(b), dir))
 	}
-	// nginx gets a GET, because its empty_gif directive rejects a POST. Its return directive would accept one, but skips limit_req.
+	// nginx gets a GET, because its empty_gif directive rejects a POST. Its return directive would
+	// accept one, but skips limit_req.
 	asGet := strings.Replace(request, "POST ", "GET ", 1)
 	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
 	baseline := os.Getenv("OPENCLAW_BASELINE")

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// BenchmarkIdle compares the CPU time of idle clusters with that of another build, such as the last release, whose path is in OPENCLAW_BASELINE. The
-// clusters run alternately, because an idle process gets cheaper when others keep the machine awake.
+// BenchmarkIdle compares the CPU time of idle clusters with that of another build, such as the last
+// release, whose path is in OPENCLAW_BASELINE. The clusters run alternately, because an idle
+// process gets cheaper when others keep the machine awake.
 func BenchmarkIdle(b *testing.B) {
 	baseline := os.Getenv("OPENCLAW_BASELINE")
 	if baseline == "" {

@@ -16,8 +16,8 @@ import (
 
 var keyCount = flag.Int("keys", million, "number of keys in BenchmarkMemory and BenchmarkHeapGrowth, a multiple of 100")
 
-// BenchmarkMemory reports the highest resident memory of any of three nodes. Each key is used through one node or through all three. Takes then
-// continue for three snapshots, which cause the peak.
+// BenchmarkMemory reports the highest resident memory of any of three nodes. Each key is used
+// through one node or through all three. Takes then continue for three snapshots, which cause the peak.
 func BenchmarkMemory(b *testing.B) {
 	for _, through := range []int{1, 3} {
 		b.Run(fmt.Sprint("through=", through), func(b *testing.B) {
@@ -35,8 +35,9 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// BenchmarkHeapGrowth divides the CPU time of three full nodes by that of nodes whose heap may double between collections. The latter run the
-// program in OPENCLAW_BASELINE, if that is set. The cluster that is not being measured only saves its last changes.
+// BenchmarkHeapGrowth divides the CPU time of three full nodes by that of nodes whose heap may
+// double between collections. The latter run the program in OPENCLAW_BASELINE, if that is set. The
+// cluster that is not being measured only saves its last changes.
 func BenchmarkHeapGrowth(b *testing.B) {
 	ours := startFilled(b, process.Options{}, 3)
 	theirs := startFilled(b, process.Options{Binary: os.Getenv("OPENCLAW_BASELINE"), Env: []string{"GOGC=100"}}, 3)
@@ -46,7 +47,8 @@ func BenchmarkHeapGrowth(b *testing.B) {
 		batch func(*caller, int)
 	}{{"take", 30_000, takeBatch}, {"reserve+settle", 5_000, reserveBatch}} {
 		b.Run(load.name, func(b *testing.B) {
-			// A median of rounds would hide the rounds with a collection, so this compares all the time that the clusters have used.
+			// A median of rounds would hide the rounds with a collection, so this compares all the
+			// time that the clusters have used.
 			us, them := ours.cpu(b), theirs.cpu(b)
 			const rounds = 10
 			for range rounds {
@@ -88,7 +90,8 @@ func startFilled(b *testing.B, o process.Options, through int) *filled {
 	return c
 }
 
-// send runs batches for the next keys, in a cycle. If keys use several nodes, each pass through the keys moves them to the next node.
+// send runs batches for the next keys, in a cycle. If keys use several nodes, each pass through the
+// keys moves them to the next node.
 func (c *filled) send(b *testing.B, keys int, batch func(c *caller, firstKey int)) {
 	perPass := *keyCount / batchSize
 	from := c.sent
@@ -128,7 +131,8 @@ func reserveBatch(c *caller, firstKey int) {
 	c.post(requests)
 }
 
-// post pipelines a request for each path, and returns the bodies of the responses. All must have status 200.
+// post pipelines a request for each path, and returns the bodies of the responses. All must have
+// status 200.
 func (c *caller) post(paths []string) (bodies []string) {
 	const rest = " HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
 	if _, err := io.WriteString(c.conn, "POST "+strings.Join(paths, rest+"POST ")+rest); err != nil {

@@ -28,7 +28,8 @@ server {
 	proxy_http_version 1.1; proxy_set_header Connection "";
 	location / { limit_req zone=per-ip burst=1000000 nodelay; proxy_pass http://api; }
 }`
-	// bareSite is the smallest nginx config that checks requests with a node. It turns both a denial and an outage into 500.
+	// bareSite is the smallest nginx config that checks requests with a node. It turns both a
+	// denial and an outage into 500.
 	bareSite = `
 upstream openclaw { server 127.0.0.1:8080; keepalive 32; }
 upstream api { server 127.0.0.1:3000; keepalive 32; }
@@ -45,11 +46,13 @@ server {
 }`
 )
 
-// BenchmarkProxied measures the CPU time of nginx and a node together for a request that nginx passes to an API. They share one core. wrk and
-// the API run on the other one, and are not counted. Each ratio is the median of its values in short interleaved rounds.
+// BenchmarkProxied measures the CPU time of nginx and a node together for a request that nginx
+// passes to an API. They share one core. wrk and the API run on the other one, and are not counted.
+// Each ratio is the median of its values in short interleaved rounds.
 //
-// Two identical processes can differ by 7% for as long as they run, so each round starts new ones. A node with a Unix socket also switches to the
-// SCHED_BATCH scheduling policy. The row "batch" connects to that node over TCP, to measure the policy's effect without the socket's.
+// Two identical processes can differ by 7% for as long as they run, so each round starts new ones.
+// A node with a Unix socket also switches to the SCHED_BATCH scheduling policy. The row "batch"
+// connects to that node over TCP, to measure the policy's effect without the socket's.
 func BenchmarkProxied(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset", "timeout")
 	api := startSite(b, "1", "server { listen 127.0.0.1:8000; return 200 ok; }")
@@ -111,7 +114,8 @@ func shippedSite(b *testing.B, name string) string {
 	return string(text)
 }
 
-// startSite runs nginx on a free port in place of 8000. A logged error fails the benchmark, because a check that fails open looks like a success.
+// startSite runs nginx on a free port in place of 8000. A logged error fails the benchmark, because
+// a check that fails open looks like a success.
 func startSite(b *testing.B, core, site string) *server {
 	dir, addr := b.TempDir(), process.FreeAddr(b)
 	s := &server{url: "http://" + addr}

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/testnet/redis"
 )
 
-// BenchmarkRedisPort compares the decisions per second of a node's Redis port with those of one Redis server that runs a token bucket
-// script. The client is that of BenchmarkStrict, and does not pipeline. A ratio above 1 means that the node is faster.
+// BenchmarkRedisPort compares the decisions per second of a node's Redis port with those of one
+// Redis server that runs a token bucket script. The client is that of BenchmarkStrict, and does not
+// pipeline. A ratio above 1 means that the node is faster.
 func BenchmarkRedisPort(b *testing.B) {
 	server := redis.Start(b, redis.Options{Args: []string{"--appendonly", "no"}})
 	sha, err := server.Ask("SCRIPT", "LOAD", tokenBucket)

@@ -19,7 +19,8 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// BenchmarkRefusedTakes measures takes from empty buckets, as an abusive client causes them. Some keys are used far more often than others.
+// BenchmarkRefusedTakes measures takes from empty buckets, as an abusive client causes them. Some
+// keys are used far more often than others.
 func BenchmarkRefusedTakes(b *testing.B) {
 	for _, keys := range []int{1, 10_000, 1_000_000} {
 		names := make([]string, keys)
@@ -85,7 +86,8 @@ func refuse(b *testing.B, cores int, order []string, take func(key string) bool)
 	return time.Since(began).Seconds()
 }
 
-// byTurns runs both measurements in each round, in alternating order, and reports the median of their ratios.
+// byTurns runs both measurements in each round, in alternating order, and reports the median of
+// their ratios.
 func byTurns(b *testing.B, rounds int, ours, theirs func() float64) {
 	b.Helper()
 	var ratios []float64

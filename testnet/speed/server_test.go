@@ -48,8 +48,8 @@ func (s *server) stop() {
 
 var answered = regexp.MustCompile(`(\d+) requests in`)
 
-// cpuPerRequest runs wrk, and returns the server's CPU time for each request, in nanoseconds. The measurement continues after the load for the duration in
-// the parameter rest.
+// cpuPerRequest runs wrk, and returns the server's CPU time for each request, in nanoseconds. The
+// measurement continues after the load for the duration in the parameter rest.
 func (s *server) cpuPerRequest(b *testing.B, script string, load, rest time.Duration) float64 {
 	before := s.cpu(b)
 	words := []string{"wrk", "-t1", "-c32", fmt.Sprintf("-d%.0fs", max(load.Seconds(), 1)), "-s", script, s.url}

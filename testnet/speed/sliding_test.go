@@ -10,8 +10,9 @@ import (
 
 const slidingLimit = `limits: [{name: api, capacity: 1000, window: minute, sliding: true}]`
 
-// slidingLog is slidingLimit as a Redis script, with one member of a sorted set for each allowed request. It replies like tokenBucket. Times are
-// in microseconds. A member includes the count, so that two requests in the same microsecond stay distinct.
+// slidingLog is slidingLimit as a Redis script, with one member of a sorted set for each allowed
+// request. It replies like tokenBucket. Times are in microseconds. A member includes the count, so
+// that two requests in the same microsecond stay distinct.
 const slidingLog = `
 local capacity, window = 1000, 60
 local time = redis.call('TIME')
@@ -26,8 +27,8 @@ redis.call('ZADD', KEYS[1], now, time[1] .. '.' .. time[2] .. '.' .. used)
 redis.call('EXPIRE', KEYS[1], window)
 return {0, capacity, capacity - used - 1, -1, window}`
 
-// BenchmarkSlidingLog is BenchmarkRedisPort for a sliding window, which it compares with a sliding log in a sorted set of one Redis server.
-// A ratio above 1 means that the node is faster.
+// BenchmarkSlidingLog is BenchmarkRedisPort for a sliding window, which it compares with a sliding
+// log in a sorted set of one Redis server. A ratio above 1 means that the node is faster.
 func BenchmarkSlidingLog(b *testing.B) {
 	server := redis.Start(b, redis.Options{Args: []string{"--appendonly", "no"}})
 	sha, err := server.Ask("SCRIPT", "LOAD", slidingLog)

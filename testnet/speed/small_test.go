@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// BenchmarkSmallBuckets divides the CPU time of three nodes in one region by that of the build in OPENCLAW_BASELINE. One node gets all requests. Takes
-// from nearly empty buckets are sent to its peers at once, and the other loads must not pay for that.
+// BenchmarkSmallBuckets divides the CPU time of three nodes in one region by that of the build in
+// OPENCLAW_BASELINE. One node gets all requests. Takes from nearly empty buckets are sent to its
+// peers at once, and the other loads must not pay for that.
 func BenchmarkSmallBuckets(b *testing.B) {
 	baseline := os.Getenv("OPENCLAW_BASELINE")
 	if baseline == "" {

@@ -18,7 +18,8 @@ import (
 
 const million = 1_000_000
 
-// BenchmarkDuringSnapshot compares the latency of takes while a million buckets are saved with their latency just afterwards.
+// BenchmarkDuringSnapshot compares the latency of takes while a million buckets are saved with
+// their latency just afterwards.
 func BenchmarkDuringSnapshot(b *testing.B) {
 	n := process.Start(b, process.Options{Config: `{limits: [{name: hourly, capacity: 1000, refill_rate: 100/h, max_buckets: 2000000}], persist: {snapshot_every: 1h}}`})
 	each(b, n, 4, func(c *caller, from int) {

@@ -26,7 +26,8 @@ const (
 	strictLimit       = `limits: [{name: api, capacity: 1000, refill_rate: 1/m, strict: true}]`
 )
 
-// tokenBucket is strictLimit as a Redis script. Like TAKE, it returns five integers, of which the first is 0 if the request is allowed.
+// tokenBucket is strictLimit as a Redis script. Like TAKE, it returns five integers, of which the
+// first is 0 if the request is allowed.
 const tokenBucket = `
 local capacity, rate = 1000, 1/60
 local time = redis.call('TIME')
@@ -42,9 +43,10 @@ redis.call('HSET', KEYS[1], 'tokens', tokens, 'at', now)
 redis.call('EXPIRE', KEYS[1], full)
 return {0, capacity, tokens, -1, full}`
 
-// BenchmarkStrict compares the allowed decisions per second of a strict limit on three nodes with those of a Redis primary with two
-// replicas, and with those of the last release without a log, which replied before it synced. All are called by the same client over the
-// Redis protocol. A ratio above 1 means that the nodes are faster.
+// BenchmarkStrict compares the allowed decisions per second of a strict limit on three nodes with
+// those of a Redis primary with two replicas, and with those of the last release without a log,
+// which replied before it synced. All are called by the same client over the Redis protocol. A
+// ratio above 1 means that the nodes are faster.
 func BenchmarkStrict(b *testing.B) {
 	b.Run("redis", func(b *testing.B) { compareRates(b, strictCluster(b, ""), replicatedRedis(b)) })
 	b.Run("d343fc4", func(b *testing.B) {
@@ -62,7 +64,8 @@ func compareRates(b *testing.B, ours, theirs *takeLoad) {
 	b.ReportMetric(median(theirs.rates), "theirs/s")
 }
 
-// strictCluster starts three nodes, and waits until all of them vote. An empty binary stands for the current code.
+// strictCluster starts three nodes, and waits until all of them vote. An empty binary stands for
+// the current code.
 func strictCluster(b *testing.B, binary string) *takeLoad {
 	load := &takeLoad{command: []string{"TAKE", "api"}}
 	var nodes []*process.Node
@@ -98,7 +101,8 @@ func replicatedRedis(b *testing.B) *takeLoad {
 	return &takeLoad{addrs: []string{primary.Addr}, command: []string{"EVALSHA", fmt.Sprint(sha), "1"}, wait: true}
 }
 
-// takeLoad is a minimal Redis client. It shares the CPU with the servers, so a slower one would move the ratio toward 1.
+// takeLoad is a minimal Redis client. It shares the CPU with the servers, so a slower one would
+// move the ratio toward 1.
 type takeLoad struct {
 	addrs   []string  // the connections are spread over these
 	command []string  // without the key, which is the last argument
@@ -106,7 +110,8 @@ type takeLoad struct {
 	rates   []float64 // results of perSecond
 }
 
-// perSecond sends requests for one second, one at a time on each connection, and returns the rate. Every request must be allowed.
+// perSecond sends requests for one second, one at a time on each connection, and returns the rate.
+// Every request must be allowed.
 func (l *takeLoad) perSecond(b *testing.B) float64 {
 	conns := make([]net.Conn, strictConnections)
 	for i := range conns {

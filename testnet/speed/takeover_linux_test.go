@@ -27,8 +27,9 @@ limits:
 groups: {chat: [daily, rate]}`
 )
 
-// BenchmarkTakeover measures the time from a kill -9 of the coordinator to the next allowed request, on three nodes that are 150 ms apart over
-// real TCP. It reports the medians for 2,000 and 200,000 strict items, and their ratio. It needs root.
+// BenchmarkTakeover measures the time from a kill -9 of the coordinator to the next allowed
+// request, on three nodes that are 150 ms apart over real TCP. It reports the medians for 2,000 and
+// 200,000 strict items, and their ratio. It needs root.
 func BenchmarkTakeover(b *testing.B) {
 	small, large := takeoverTime(b, 2000), takeoverTime(b, 200_000)
 	b.ReportMetric(small, "s-small")

@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// BenchmarkWaiters divides the CPU time of a take on a node with 4,096 waiters by that on a node without any. The waiters come from eight addresses and 64
-// tenants. It also checks that one more waiter is denied, and that a settlement still succeeds.
+// BenchmarkWaiters divides the CPU time of a take on a node with 4,096 waiters by that on a node
+// without any. The waiters come from eight addresses and 64 tenants. It also checks that one more
+// waiter is denied, and that a settlement still succeeds.
 func BenchmarkWaiters(b *testing.B) {
 	needs(b, "wrk", "taskset")
 	dir := b.TempDir()

@@ -4,8 +4,8 @@
 //	integration   bash testnet/test.sh        real processes and other programs
 //	full          bash testnet/test.sh full   long stories, all seeds and all releases
 //
-// OPENCLAW_TIER names the tier. Without it, the tier is unit, except that it is full with OPENCLAW_LONG, for tests that are
-// selected with -run or -bench, and for the tests of other modules.
+// OPENCLAW_TIER names the tier. Without it, the tier is unit, except that it is full with
+// OPENCLAW_LONG, for tests that are selected with -run or -bench, and for the tests of other modules.
 package tier
 
 import (
@@ -26,7 +26,8 @@ const (
 
 var tiers = []string{"unit", "integration", "full"}
 
-// Integration skips a test in the unit tier, and with -short. It is for tests that start a process or have deadlines on the real clock.
+// Integration skips a test in the unit tier, and with -short. It is for tests that start a process
+// or have deadlines on the real clock.
 func Integration(t testing.TB) {
 	t.Helper()
 	if testing.Short() || current(t) < integration {
@@ -48,7 +49,8 @@ func IsFull(t testing.TB) bool {
 	return current(t) == full
 }
 
-// Tool returns the path of a program that has one of the names. It calls Integration first, and Missing if there is no such program.
+// Tool returns the path of a program that has one of the names. It calls Integration first, and
+// Missing if there is no such program.
 func Tool(t testing.TB, names ...string) string {
 	t.Helper()
 	Integration(t)
@@ -61,7 +63,8 @@ func Tool(t testing.TB, names ...string) string {
 	return ""
 }
 
-// Missing skips a test that lacks something that CI provides, such as a program or root. With TESTNET_NO_SKIPS, it fails the test.
+// Missing skips a test that lacks something that CI provides, such as a program or root. With
+// TESTNET_NO_SKIPS, it fails the test.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if os.Getenv("TESTNET_NO_SKIPS") != "" {
@@ -76,7 +79,8 @@ func skip(t testing.TB, command string) {
 	t.Skipf("runs with %s, or with go test -run '^%s$'", command, name)
 }
 
-// current reads the environment at each call. The cache of go test does not notice a variable that is read before the tests start.
+// current reads the environment at each call. The cache of go test does not notice a variable that
+// is read before the tests start.
 func current(t testing.TB) int {
 	t.Helper()
 	if name := os.Getenv("OPENCLAW_TIER"); name != "" {
@@ -97,7 +101,8 @@ func hasFlag(name string) bool {
 	return f != nil && f.Value.String() != ""
 }
 
-// inThisModule is false in the tests of a program that imports a package such as testnet/process. They have not asked for tiers.
+// inThisModule is false in the tests of a program that imports a package such as testnet/process.
+// They have not asked for tiers.
 func inThisModule() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && info.Main.Path == "github.com/openclaw/edge"

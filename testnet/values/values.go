@@ -44,7 +44,8 @@ func golden(t testing.TB, name string) []byte {
 	return b
 }
 
-// Message encodes values as msgpack. []int{n} encodes only the header of an array of n elements, and uint32(n) only that of n bytes.
+// Message encodes values as msgpack. []int{n} encodes only the header of an array of n elements,
+// and uint32(n) only that of n bytes.
 func Message(values ...any) []byte {
 	var b bytes.Buffer
 	e := msgpack.NewEncoder(&b)
@@ -67,7 +68,8 @@ func Message(values ...any) []byte {
 	return b.Bytes()
 }
 
-// Frugal checks that a short message cannot make a decoder allocate much memory, whatever lengths it claims.
+// Frugal checks that a short message cannot make a decoder allocate much memory, whatever lengths
+// it claims.
 func Frugal(t *testing.T, name string, read func()) {
 	t.Helper()
 	var before, after runtime.MemStats
@@ -88,7 +90,8 @@ func Seeds(f *testing.F, names ...string) {
 	}
 }
 
-// Semilattice checks that join is commutative, associative and idempotent, and yields an upper bound. join must return a new value.
+// Semilattice checks that join is commutative, associative and idempotent, and yields an upper
+// bound. join must return a new value.
 func Semilattice[V any](t *rapid.T, join func(a, b V) V, equal func(a, b V) bool, a, b, c V) {
 	ab := join(a, b)
 	for law, holds := range map[string]bool{

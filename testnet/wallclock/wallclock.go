@@ -1,9 +1,11 @@
 // Package wallclock keeps quotas from resetting in the middle of a test that runs on the real clock.
 //
-// The functions that start nodes for tests call it, so a test rarely has to. It covers windows of whole hours and longer. A test with a shorter
-// window must run in virtual time, or pass wherever the window ends.
+// The functions that start nodes for tests call it, so a test rarely has to. It covers windows of
+// whole hours and longer. A test with a shorter window must run in virtual time, or pass wherever
+// the window ends.
 //
-// It imports only the standard library, because the tests of node/client depend on it and must not add modules to a user's build.
+// It imports only the standard library, because the tests of node/client depend on it and must not
+// add modules to a user's build.
 package wallclock
 
 import (
@@ -15,7 +17,8 @@ import (
 	"time"
 )
 
-// How long a test may take on a busy machine. Hours end so often that only short tests may have such windows.
+// How long a test may take on a busy machine. Hours end so often that only short tests may have
+// such windows.
 const (
 	beforeMidnight = 5 * time.Minute
 	beforeHour     = time.Minute
@@ -28,7 +31,8 @@ var (
 	wholeHours   = regexp.MustCompile(`^(?:hour|([1-9]\d*)h)$`)
 )
 
-// AvoidResets calls AvoidReset for the fixed windows in a config file, or in a page that contains config files.
+// AvoidResets calls AvoidReset for the fixed windows in a config file, or in a page that contains
+// config files.
 func AvoidResets(t testing.TB, config string) {
 	t.Helper()
 	for _, window := range windowField.FindAllStringSubmatch(config, -1) {
@@ -42,8 +46,9 @@ func AvoidResets(t testing.TB, config string) {
 	}
 }
 
-// AvoidReset waits for the next window if the current one may end during the test. The window and the zone are written as in a config file; the
-// zone "" is UTC. Only the first call of a test and its subtests can wait, because nodes that started earlier may have counted requests since.
+// AvoidReset waits for the next window if the current one may end during the test. The window and
+// the zone are written as in a config file; the zone "" is UTC. Only the first call of a test and
+// its subtests can wait, because nodes that started earlier may have counted requests since.
 func AvoidReset(t testing.TB, window, zone string) {
 	t.Helper()
 	location, err := time.LoadLocation(zone)
@@ -60,7 +65,8 @@ func AvoidReset(t testing.TB, window, zone string) {
 	}
 }
 
-// nextEnd returns when a window may end next, and how long before that no test should start. The margin is 0 for a window that is not covered.
+// nextEnd returns when a window may end next, and how long before that no test should start. The
+// margin is 0 for a window that is not covered.
 func nextEnd(window string, now time.Time) (end time.Time, margin time.Duration) {
 	if daysOrLonger.MatchString(window) { // every midnight counts, which saves a calendar
 		return time.Date(now.Year(), now.Month(), now.Day()+1, 0, 0, 0, 0, now.Location()), beforeMidnight

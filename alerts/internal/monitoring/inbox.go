@@ -49,7 +49,8 @@ type pagerDutyEvent struct {
 	}
 }
 
-// detail is the text of a PagerDuty detail. Since version 0.30, Alertmanager sends a text that is valid YAML as the value that it denotes.
+// detail is the text of a PagerDuty detail. Since version 0.30, Alertmanager sends a text that is
+// valid YAML as the value that it denotes.
 type detail string
 
 // UnmarshalJSON turns such a value back into YAML.

@@ -1,5 +1,5 @@
-// Package monitoring runs a real Prometheus and Alertmanager on loopback, with the shipped rules, routes and
-// templates at a higher speed. The alert drill and openclaw-testnet --alerts use it.
+// Package monitoring runs a real Prometheus and Alertmanager on loopback, with the shipped rules,
+// routes and templates at a higher speed. The alert drill and openclaw-testnet --alerts use it.
 //
 //	nodes ──▶ Prometheus ──▶ Alertmanager ─┬─▶ POST /-/failover of a node
 //	                                       └─▶ inbox, in place of PagerDuty and Slack

@@ -24,9 +24,9 @@ type receiver struct {
 	Webhooks  []object `yaml:"webhook_configs,omitempty"`
 }
 
-// localRoutes rewrites the shipped Alertmanager configuration for the given nodes and the inbox. What these
-// types have no field for is dropped: the global addresses and secrets, email, and any other integration.
-// So is the route for other alerts than ours.
+// localRoutes rewrites the shipped Alertmanager configuration for the given nodes and the inbox.
+// What these types have no field for is dropped: the global addresses and secrets, email, and any
+// other integration. So is the route for other alerts than ours.
 func localRoutes(shipped []byte, c Config, inboxURL string) ([]byte, error) {
 	var file struct {
 		Templates    []string   `yaml:"templates"`
@@ -62,7 +62,8 @@ func localRoutes(shipped []byte, c Config, inboxURL string) ([]byte, error) {
 	return yaml.Marshal(file)
 }
 
-// redirected returns a receiver that sends r's PagerDuty events to the inbox, or else its Slack messages.
+// redirected returns a receiver that sends r's PagerDuty events to the inbox, or else its Slack
+// messages.
 func (r receiver) redirected(inboxURL string) receiver {
 	with := func(shipped, settings object) []object {
 		o := maps.Clone(shipped)
@@ -80,7 +81,8 @@ func (r receiver) redirected(inboxURL string) receiver {
 	return local
 }
 
-// routeFailover replaces the failover routes of the example nodes with a copy of the first one for each node.
+// routeFailover replaces the failover routes of the example nodes with a copy of the first one for
+// each node.
 func routeFailover(parent object, nodes []string) error {
 	exampleNode := func(route any) (name string, ok bool) {
 		fields, _ := route.(object)

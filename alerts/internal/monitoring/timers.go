@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// Speed divides the timers of the rules and routes. The nodes' timers are unchanged. At 10, a range of one minute
-// lasts 6 s, which outlasts the stalls of a busy machine.
+// Speed divides the timers of the rules and routes. The nodes' timers are unchanged. At 10, a range
+// of one minute lasts 6 s, which outlasts the stalls of a busy machine.
 const Speed = 10
 
 const duration = `(?:\d+(?:ms|[smhdw]))+`
 
 var (
-	// A range, a subquery, an offset, or a setting such as for, keep_firing_for, group_wait or repeat_interval.
+	// A range, a subquery, an offset, or a setting such as for, keep_firing_for, group_wait or
+	// repeat_interval.
 	timer     = regexp.MustCompile(`\[` + duration + `(?::(?:` + duration + `)?)?\]|(?:\boffset|(?:for|interval|group_wait):) +"?` + duration + `\b`)
 	durations = regexp.MustCompile(duration)
 	term      = regexp.MustCompile(`(\d+)(ms|[smhdw])`)
@@ -23,7 +24,8 @@ var (
 	}
 )
 
-// minGroupWait lets an alert for a cause join the first notification although a scrape or an evaluation was late.
+// minGroupWait lets an alert for a cause join the first notification although a scrape or an
+// evaluation was late.
 const minGroupWait = 4 * time.Second
 
 // faster divides the timers in a rule file or an Alertmanager configuration by Speed.

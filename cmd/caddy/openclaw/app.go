@@ -1,4 +1,5 @@
-// Package openclaw is a Caddy module that limits requests with an embedded node. Import it for its side effects.
+// Package openclaw is a Caddy module that limits requests with an embedded node. Import it for its
+// side effects.
 //
 //	app.go        the app openclaw_edge: the node's settings, in one Caddy config
 //	host.go       the process's one node, which outlives configs
@@ -35,7 +36,8 @@ const appName = "openclaw_edge"
 
 func init() { caddy.RegisterModule(App{}) }
 
-// Settings are those of a node that are not in its config file. They mean the same as the flags of openclaw-edge.
+// Settings are those of a node that are not in its config file. They mean the same as the flags of
+// openclaw-edge.
 type Settings struct {
 	Config    string   `json:"config,omitempty"` // "": the built-in limits
 	Node      string   `json:"node,omitempty"`
@@ -96,14 +98,15 @@ func (App) CaddyModule() caddy.ModuleInfo {
 	return caddy.ModuleInfo{ID: appName, New: func() caddy.Module { return new(App) }}
 }
 
-// Provision starts nothing, because `caddy validate` calls it too. It finds all that is wrong with a reload: once Caddy calls Start, the new config may
-// already be serving requests.
+// Provision starts nothing, because `caddy validate` calls it too. It finds all that is wrong with
+// a reload: once Caddy calls Start, the new config may already be serving requests.
 func (a *App) Provision(ctx caddy.Context) error {
 	a.log = ctx.Slogger()
 	a.surveyed = new(sync.Once)
 	expandErr := a.expand()
 	a.host = cmp.Or(running.Load(), newHost(a.Settings))
-	// Each config has a new registry. The admin endpoint keeps serving it even if the reload fails, so register before any return.
+	// Each config has a new registry. The admin endpoint keeps serving it even if the reload fails,
+	// so register before any return.
 	if err := cmp.Or(ctx.GetMetricsRegistry().Register(a.host), expandErr); err != nil {
 		return err
 	}
@@ -118,7 +121,8 @@ func (a *App) Provision(ctx caddy.Context) error {
 	if !reflect.DeepEqual(a.Settings, a.host.settings) {
 		return errors.New("a reload cannot change the options of " + appName + "; restart Caddy to apply them")
 	}
-	// This is only a warning, because a running node keeps its tokens, and `caddy validate` rarely has the service's environment.
+	// This is only a warning, because a running node keeps its tokens, and `caddy validate` rarely
+	// has the service's environment.
 	if err := access.Check(&cfg); err != nil {
 		a.log.Warn("Caddy cannot start with this config file and environment", "err", err)
 	}
@@ -126,7 +130,8 @@ func (a *App) Provision(ctx caddy.Context) error {
 	return a.saveOnExit(ctx)
 }
 
-// watchServers frees the API's default port for the HTTP servers, which Caddy may start before this app.
+// watchServers frees the API's default port for the HTTP servers, which Caddy may start before this
+// app.
 func (a *App) watchServers(ctx caddy.Context) {
 	loaded, err := ctx.AppIfConfigured("http")
 	if err != nil {
@@ -144,8 +149,9 @@ func (a *App) watchServers(ctx caddy.Context) {
 	}
 }
 
-// surveyRoutes applies what the routes mean for the handlers and the default port. The routes are incomplete during Provision, and may serve requests
-// before Start, so this runs when it is first needed.
+// surveyRoutes applies what the routes mean for the handlers and the default port. The routes are
+// incomplete during Provision, and may serve requests before Start, so this runs when it is first
+// needed.
 func (a *App) surveyRoutes() {
 	a.surveyed.Do(func() {
 		var upstreams []upstream
@@ -195,7 +201,8 @@ func (a *App) Cleanup() error {
 	return a.host.release(a)
 }
 
-// applyWithin is how long a reload waits for a running node to apply a config file that was edited just before.
+// applyWithin is how long a reload waits for a running node to apply a config file that was edited
+// just before.
 const applyWithin = 3 * time.Second
 
 // checkLimit returns an error unless requests can count against the limit or group.

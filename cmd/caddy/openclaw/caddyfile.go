@@ -9,8 +9,8 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 )
 
-// The two directives make the same handler. One runs before authentication, so that it sees wrong passwords. The other runs after it, so that it
-// knows the user.
+// The two directives make the same handler. One runs before authentication, so that it sees wrong
+// passwords. The other runs after it, so that it knows the user.
 const (
 	limitDirective     = "openclaw_limit"
 	userLimitDirective = "openclaw_user_limit"

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// exitSaver saves usage when Caddy begins to exit. The node's final snapshot can be too late: Caddy waits for open responses before Cleanup, and
-// its systemd unit kills it after 5 s.
+// exitSaver saves usage when Caddy begins to exit. The node's final snapshot can be too late: Caddy
+// waits for open responses before Cleanup, and its systemd unit kills it after 5 s.
 type exitSaver struct{ host *host }
 
 func (a *App) saveOnExit(ctx caddy.Context) error {
@@ -33,7 +33,8 @@ func (s exitSaver) Handle(ctx context.Context, _ caddy.Event) error {
 	return nil
 }
 
-// save takes two snapshots. The second has the requests that were decided while Caddy closed its listeners.
+// save takes two snapshots. The second has the requests that were decided while Caddy closed its
+// listeners.
 func (s exitSaver) save(ctx context.Context) {
 	for _, pause := range []time.Duration{100 * time.Millisecond, 2 * time.Second} {
 		select {

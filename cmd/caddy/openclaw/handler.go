@@ -18,7 +18,8 @@ import (
 
 func init() { caddy.RegisterModule(Handler{}) }
 
-// Handler counts requests against a limit or group, and reports the statuses of their responses for count_when.
+// Handler counts requests against a limit or group, and reports the statuses of their responses for
+// count_when.
 type Handler struct {
 	Limit      string `json:"limit"`
 	Key        string `json:"key,omitempty"`         // with placeholders; "": the keys that the limits configure
@@ -58,7 +59,8 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 	return app.checkLimit(h.Limit)
 }
 
-// keyFunc returns a function that expands the key. Only a request shows whether a placeholder is unknown, because any handler can define one.
+// keyFunc returns a function that expands the key. Only a request shows whether a placeholder is
+// unknown, because any handler can define one.
 func (h *Handler) keyFunc() func(*http.Request) string {
 	var logged sync.Once
 	return func(r *http.Request) string {
@@ -102,7 +104,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 	return nil
 }
 
-// isInternal reports whether r is a template's httpInclude. A client can send the header too, but its request has a connection.
+// isInternal reports whether r is a template's httpInclude. A client can send the header too, but
+// its request has a connection.
 func isInternal(r *http.Request) bool {
 	return r.Header["Caddy-Templates-Include"] != nil && r.Context().Value(http.LocalAddrContextKey) == nil && r.RequestURI == ""
 }
@@ -111,8 +114,9 @@ func replacerOf(r *http.Request) *caddy.Replacer {
 	return r.Context().Value(caddy.ReplacerCtxKey).(*caddy.Replacer)
 }
 
-// asSent returns r with the method and target that the client sent. Its URL stays rewritten, so the node treats a rewrite like a mounted router:
-// `when` matches either path, and `unless` only the client's. count_when sees no rewrite but a stripped prefix.
+// asSent returns r with the method and target that the client sent. Its URL stays rewritten, so the
+// node treats a rewrite like a mounted router: `when` matches either path, and `unless` only the
+// client's. count_when sees no rewrite but a stripped prefix.
 func (h *Handler) asSent(r *http.Request) *http.Request {
 	original, ok := r.Context().Value(caddyhttp.OriginalRequestCtxKey).(http.Request)
 	if !ok || original.Method == r.Method && original.RequestURI == r.RequestURI {
@@ -123,7 +127,8 @@ func (h *Handler) asSent(r *http.Request) *http.Request {
 	return node.WithCountedPath(&sent, h.withoutPrefix(original.URL.Path, r))
 }
 
-// withoutPrefix returns the path that the client sent, percent-encoded and without the prefixes that Caddy has stripped from r.
+// withoutPrefix returns the path that the client sent, percent-encoded and without the prefixes
+// that Caddy has stripped from r.
 func (h *Handler) withoutPrefix(path string, r *http.Request) string {
 	if len(r.URL.Path) > 1 && r.URL.Path[0] == '/' && strings.HasSuffix(path, r.URL.Path) {
 		return r.URL.EscapedPath()
@@ -141,7 +146,8 @@ func (h *Handler) withoutPrefix(path string, r *http.Request) string {
 
 func rooted(path string) string { return "/" + strings.TrimPrefix(path, "/") }
 
-// clientOf returns Caddy's client_ip, which follows its trusted_proxies. A client on a Unix socket has none, and counts as 127.0.0.1.
+// clientOf returns Caddy's client_ip, which follows its trusted_proxies. A client on a Unix socket
+// has none, and counts as 127.0.0.1.
 func clientOf(r *http.Request) netip.Addr {
 	text, _ := caddyhttp.GetVar(r.Context(), caddyhttp.ClientIPVarKey).(string)
 	client, err := netip.ParseAddr(text)

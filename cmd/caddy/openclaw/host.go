@@ -22,8 +22,8 @@ const (
 	readyWithin  = 5 * time.Second // how long the first requests wait for a node to become ready
 )
 
-// host keeps a node running from the first config's Start to the last config's Cleanup. Caddy loads and unloads one config at a time, so only the
-// atomic fields, settled and port are used concurrently.
+// host keeps a node running from the first config's Start to the last config's Cleanup. Caddy loads
+// and unloads one config at a time, so only the atomic fields, settled and port are used concurrently.
 type host struct {
 	settings Settings
 	node     atomic.Pointer[node.Node] // nil until it has started
@@ -107,7 +107,8 @@ func (h *host) start(ctx context.Context, cfg config.Config) (stopped <-chan err
 	return stopped, nil
 }
 
-// awaitReady gives a node a moment to reach its cluster, because it denies quotas until then. No load balancer does that for it.
+// awaitReady gives a node a moment to reach its cluster, because it denies quotas until then. No
+// load balancer does that for it.
 func awaitReady(ctx context.Context, n *node.Node) {
 	for deadline := time.Now().Add(readyWithin); ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if isReady, _ := n.Ready(); isReady {
@@ -116,8 +117,9 @@ func awaitReady(ctx context.Context, n *node.Node) {
 	}
 }
 
-// supervise replaces a node that stops, as after the cluster has forgotten it. Until then, the stopped node decides from memory, without refilling.
-// When ctx is done, it returns the result of the last node.
+// supervise replaces a node that stops, as after the cluster has forgotten it. Until then, the
+// stopped node decides from memory, without refilling. When ctx is done, it returns the result of
+// the last node.
 func (h *host) supervise(ctx context.Context, stopped <-chan error) error {
 	err := <-stopped
 	for ctx.Err() == nil {
@@ -132,7 +134,8 @@ func (h *host) supervise(ctx context.Context, stopped <-chan error) error {
 	return err
 }
 
-// runAgain runs a new node until it stops. It reads the config file again, which may have new gossip keys.
+// runAgain runs a new node until it stops. It reads the config file again, which may have new
+// gossip keys.
 func (h *host) runAgain(ctx context.Context) error {
 	cfg, _, err := h.settings.read()
 	if err != nil {
@@ -146,7 +149,8 @@ func (h *host) runAgain(ctx context.Context) error {
 	return <-stopped
 }
 
-// await returns the node, or nil if it could not start or ctx is done first. Caddy may start its HTTP servers before the node.
+// await returns the node, or nil if it could not start or ctx is done first. Caddy may start its
+// HTTP servers before the node.
 func (h *host) await(ctx context.Context) *node.Node {
 	if n := h.node.Load(); n != nil {
 		return n

@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// followingHandler writes to whichever logger is current. Caddy closes the log outputs of a config when it unloads that config.
+// followingHandler writes to whichever logger is current. Caddy closes the log outputs of a config
+// when it unloads that config.
 type followingHandler struct {
 	current *atomic.Pointer[slog.Logger]
 	steps   []func(slog.Handler) slog.Handler // the calls of WithAttrs and WithGroup, to repeat on the current logger

@@ -121,7 +121,8 @@ func listensOnDefault(addresses []string) bool {
 	return slices.ContainsFunc(addresses, func(address string) bool { return slices.ContainsFunc(hostsOnDefaultPort(ctx, address), conflicts) })
 }
 
-// hostsOnDefaultPort resolves a network address of Caddy if it includes the port of defaultAPI. A host that depends on the request may be loopback.
+// hostsOnDefaultPort resolves a network address of Caddy if it includes the port of defaultAPI. A
+// host that depends on the request may be loopback.
 func hostsOnDefaultPort(ctx context.Context, address string) []net.IP {
 	at, err := caddy.ParseNetworkAddress(caddy.NewReplacer().ReplaceKnown(address, ""))
 	port := uint(defaultAPI.Port())
@@ -135,7 +136,8 @@ func hostsOnDefaultPort(ctx context.Context, address string) []net.IP {
 	return hosts
 }
 
-// isLocal reports whether ip is this machine's. An application there usually listens on all addresses, which the API's listener would prevent.
+// isLocal reports whether ip is this machine's. An application there usually listens on all
+// addresses, which the API's listener would prevent.
 func isLocal(ip net.IP) bool {
 	own, _ := net.InterfaceAddrs()
 	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(own, func(a net.Addr) bool {

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// The node spells its headers as their specification does, such as RateLimit. Caddy's header directive, matchers and placeholders find only
-// canonical names, such as Ratelimit.
+// The node spells its headers as their specification does, such as RateLimit. Caddy's header
+// directive, matchers and placeholders find only canonical names, such as Ratelimit.
 
 type spelling struct{ node, canonical string }
 
@@ -53,14 +53,16 @@ func (w canonicalWriter) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// statusObserver reports the status of a response as soon as it is known, so that a long response does not delay a ban.
+// statusObserver reports the status of a response as soon as it is known, so that a long response
+// does not delay a ban.
 type statusObserver struct {
 	caddyhttp.ResponseWriterWrapper
 	decision middleware.Decision
 	observed bool
 }
 
-// observe reports the first status. The denial of a later handler does not count, so that bans cannot feed each other.
+// observe reports the first status. The denial of a later handler does not count, so that bans
+// cannot feed each other.
 func (w *statusObserver) observe(status int) {
 	if !w.observed && w.Header()[reasonHeader.canonical] == nil {
 		w.decision.Observe(status)
@@ -80,7 +82,8 @@ func (w *statusObserver) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// statusOf returns the status that Caddy sends if handlers return err without a response, as basic_auth and file_server do.
+// statusOf returns the status that Caddy sends if handlers return err without a response, as
+// basic_auth and file_server do.
 func statusOf(err error) int {
 	if err == nil {
 		return http.StatusOK

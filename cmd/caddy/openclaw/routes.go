@@ -9,7 +9,8 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/rewrite"
 )
 
-// survey is what the provisioned routes of a server mean for the module. It assumes that any matcher may match.
+// survey is what the provisioned routes of a server mean for the module. It assumes that any
+// matcher may match.
 type survey struct {
 	server    *caddyhttp.Server
 	upstreams []upstream

@@ -58,7 +58,8 @@ func (c *backupCmd) Run(s *session) error {
 	return nil
 }
 
-// streamBackup writes a backup to standard output, and redirects all other output of the session to standard error.
+// streamBackup writes a backup to standard output, and redirects all other output of the session to
+// standard error.
 func streamBackup(s *session) (int64, error) {
 	out := s.out
 	s.out = s.errs
@@ -74,7 +75,8 @@ func streamBackup(s *session) (int64, error) {
 }
 
 func (c *backupCmd) writeFile(s *session) (int64, error) {
-	// Renaming a temporary file over a device such as /dev/stdout would replace the device, or the link to it.
+	// Renaming a temporary file over a device such as /dev/stdout would replace the device, or the
+	// link to it.
 	if info, err := os.Lstat(c.File); err == nil && !info.Mode().IsRegular() {
 		return 0, usageError{fmt.Errorf("%s is not a regular file; give a file name such as edge.backup, or - for standard output", c.File)}
 	}
@@ -108,7 +110,8 @@ func (c *backupCmd) checkReplacing(s *session) error {
 	return nil
 }
 
-// downloadBackup writes a backup to out, and verifies it on the way. It syncs a regular file, because some file systems report a full disk only then.
+// downloadBackup writes a backup to out, and verifies it on the way. It syncs a regular file,
+// because some file systems report a full disk only then.
 func (s *session) downloadBackup(out io.Writer) (int64, error) {
 	sum := newChecksum()
 	size, err := s.download("/-/backup", io.MultiWriter(out, sum))
@@ -153,7 +156,8 @@ func (s *session) download(path string, out io.Writer) (size int64, err error) {
 	return size, err
 }
 
-// checksum checks that what is written to it ends with the SHA-256 of all that precedes it, as every backup does.
+// checksum checks that what is written to it ends with the SHA-256 of all that precedes it, as
+// every backup does.
 type checksum struct {
 	sum  hash.Hash
 	tail []byte // the last bytes, which sum has not seen
@@ -171,8 +175,9 @@ func (c *checksum) Write(p []byte) (int, error) {
 
 func (c *checksum) matches() bool { return bytes.Equal(c.sum.Sum(nil), c.tail) }
 
-// checkLargeBackup verifies a large file before it is sent, because a node notices a wrong checksum only when it holds the whole file in memory.
-// It leaves all other files to the node, whose errors are more specific.
+// checkLargeBackup verifies a large file before it is sent, because a node notices a wrong checksum
+// only when it holds the whole file in memory. It leaves all other files to the node, whose errors
+// are more specific.
 func checkLargeBackup(path string) error {
 	const large = 16 << 20
 	if info, err := os.Stat(path); path != "-" && err == nil && info.Mode().IsRegular() && info.Size() > large {
@@ -238,7 +243,8 @@ func (c *restoreCmd) Run(s *session) error {
 	return nil
 }
 
-// path adds the parameter merge only for a node that needs it. Older nodes reject it, and standard input cannot be sent a second time.
+// path adds the parameter merge only for a node that needs it. Older nodes reject it, and standard
+// input cannot be sent a second time.
 func (c *restoreCmd) path(s *session) (string, error) {
 	if !c.Merge {
 		return "/-/restore", nil

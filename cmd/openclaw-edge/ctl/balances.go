@@ -35,8 +35,8 @@ func showBalances(s *session, usage *api.Usage) {
 	}
 }
 
-// paidOrRefills describes which quotas of a chain have paid or, if none has, how the limit refills. For a chain, the window of the first quota would not
-// describe the whole balance.
+// paidOrRefills describes which quotas of a chain have paid or, if none has, how the limit refills.
+// For a chain, the window of the first quota would not describe the whole balance.
 func paidOrRefills(spent api.Spent, perSecond float64, q *api.Quota) string {
 	if len(spent) == 0 {
 		return refills(perSecond, q)

@@ -65,8 +65,9 @@ func banRow(ban api.Ban) []string {
 
 var shellWord = regexp.MustCompile(`^[\w.:/@+,-]+$`)
 
-// resetArgument returns a key as one word for the command line of reset. Visitors choose keys, so neither the terminal, the shell nor reset may
-// interpret any part of it. Shells disagree about escapes within quotes, and no argument can hold a NUL byte, so such keys are percent-encoded.
+// resetArgument returns a key as one word for the command line of reset. Visitors choose keys, so
+// neither the terminal, the shell nor reset may interpret any part of it. Shells disagree about
+// escapes within quotes, and no argument can hold a NUL byte, so such keys are percent-encoded.
 func resetArgument(key string) string {
 	needsEncoding := func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`='\`, r) }
 	switch {

@@ -15,8 +15,9 @@ func withConfirm(path string) string {
 	return path + "?confirm=majority"
 }
 
-// warnUnapplied warns if the node has recorded usage of a strict limit that the leader has not applied yet. The parameters are fields of the node's
-// response. The parameter again is nil unless the request had an idempotency key, which makes it safe to repeat.
+// warnUnapplied warns if the node has recorded usage of a strict limit that the leader has not
+// applied yet. The parameters are fields of the node's response. The parameter again is nil unless
+// the request had an idempotency key, which makes it safe to repeat.
 func (s *session) warnUnapplied(applied, again *bool) {
 	if applied == nil || *applied {
 		return

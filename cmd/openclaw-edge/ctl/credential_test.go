@@ -26,8 +26,8 @@ var credentials = []struct{ name, env, token string }{
 	{"operator", adminEnv, "operators-0123456789"},
 }
 
-// For each command, the help and the guides state the weakest token that a node accepts. The test covers both the route's requirement and the command's
-// choice of a token.
+// For each command, the help and the guides state the weakest token that a node accepts. The test
+// covers both the route's requirement and the command's choice of a token.
 func TestStatedCredentialsAreTrue(t *testing.T) {
 	seeds.SkipSlow(t)
 	guides, err := filepath.Glob("../docs/guides/*.md")
@@ -74,8 +74,8 @@ func argsOf(line string) []string {
 	return args
 }
 
-// statedInHelp returns a statement for each example of a command and its subcommands. A requirement in a flag's help takes precedence over the
-// command's.
+// statedInHelp returns a statement for each example of a command and its subcommands. A requirement
+// in a flag's help takes precedence over the command's.
 func statedInHelp(t *testing.T, c *cli.Command) (all []statement) {
 	for _, sub := range c.Commands {
 		all = append(all, statedInHelp(t, sub)...)
@@ -99,7 +99,8 @@ func statedInHelp(t *testing.T, c *cli.Command) (all []statement) {
 	return all
 }
 
-// startGuardedNode starts a node that has all three tokens. It returns a function that finds the weakest credential for a command line.
+// startGuardedNode starts a node that has all three tokens. It returns a function that finds the
+// weakest credential for a command line.
 func startGuardedNode(t *testing.T) func(args []string) string {
 	dir := t.TempDir()
 	t.Chdir(dir)

@@ -17,8 +17,8 @@ func writesCSV(command any) bool {
 	return isList || isUsage && usage.All
 }
 
-// usageCSV has a column for each part of the key, named as "plan import" expects it, followed by api.UsageColumns. If the quota has a `then`
-// setting, a last column holds it.
+// usageCSV has a column for each part of the key, named as "plan import" expects it, followed by
+// api.UsageColumns. If the quota has a `then` setting, a last column holds it.
 type usageCSV struct {
 	hasRows, hasThen bool
 	cells            []string

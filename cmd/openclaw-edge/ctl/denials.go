@@ -77,7 +77,8 @@ func coverage(all *api.Denials) string {
 	return "The records are complete since " + period + "."
 }
 
-// timeOfDay formats a time in UTC. It adds the date if the time could be mistaken for a more recent one.
+// timeOfDay formats a time in UTC. It adds the date if the time could be mistaken for a more recent
+// one.
 func timeOfDay(t time.Time) string {
 	if time.Since(t) > 12*time.Hour {
 		return t.UTC().Format(time.DateTime)

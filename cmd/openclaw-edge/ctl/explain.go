@@ -84,7 +84,8 @@ func verdictOf(e *caller.Explanation) string {
 	return "applies, with the key " + name(e.Key)
 }
 
-// request returns the request that the flags describe. The URL is not parsed, so that an unusual spelling reaches the conditions unchanged.
+// request returns the request that the flags describe. The URL is not parsed, so that an unusual
+// spelling reaches the conditions unchanged.
 func (c *explainCmd) request() (*http.Request, error) {
 	address, ok := api.ParseAddr(c.IP)
 	if !ok {

@@ -20,8 +20,8 @@ type retryFlags struct {
 	TTL            string  `name:"ttl" placeholder:"1m" help:"With --idempotency-key, how long retries may come, up to 1h."`
 }
 
-// post sends a POST request like session.ask, and adds the idempotency key and its TTL. It tells the user if the node reports a repeated request or
-// ignores the key.
+// post sends a POST request like session.ask, and adds the idempotency key and its TTL. It tells
+// the user if the node reports a repeated request or ignores the key.
 func (k *keyedArgs) post(s *session, call string, body any, params ...string) (status int, err error) {
 	if k.TTL != "" {
 		params = append(params, "ttl", k.TTL)

@@ -66,7 +66,8 @@ func findLocalNode(ctx context.Context, f *flags) *localNode {
 	return nil
 }
 
-// namesDataDir reports whether the user has chosen a data directory. The image sets the variable also in containers that run only a command.
+// namesDataDir reports whether the user has chosen a data directory. The image sets the variable
+// also in containers that run only a command.
 func (f *flags) namesDataDir() bool {
 	if f.DataDir != serviceDataDir || os.Getenv("OPENCLAW_DATA_DIR") != serviceDataDir {
 		return f.DataDir != ""
@@ -104,7 +105,8 @@ func hasNode(ctx context.Context, base string) bool {
 	return strings.Contains(string(body), noRouteWords)
 }
 
-// readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared directory can.
+// readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared
+// directory can.
 func readLocalNode(dir string) *localNode {
 	n := &localNode{dir: dir}
 	text := askForAddresses(dir) // first, because such a node could not replace the file of an earlier run either
@@ -149,8 +151,9 @@ func (n *localNode) isListening(ctx context.Context) bool {
 	return conn.Close() == nil
 }
 
-// isAbandoned reports whether it is certain that no process holds the directory's lock, so that whatever listens at the address is another program.
-// Call it only if something listens, because a node that starts at this very moment would find the lock taken.
+// isAbandoned reports whether it is certain that no process holds the directory's lock, so that
+// whatever listens at the address is another program. Call it only if something listens, because a
+// node that starts at this very moment would find the lock taken.
 func (n *localNode) isAbandoned() bool {
 	lock := flock.New(filepath.Join(n.dir, "lock"), flock.SetFlag(os.O_RDONLY))
 	defer lock.Close()
@@ -158,7 +161,8 @@ func (n *localNode) isAbandoned() bool {
 	return isFree
 }
 
-// trust makes c accept the node's own certificate. Unless the flags name a client certificate or a CA, it also serves for mutual TLS.
+// trust makes c accept the node's own certificate. Unless the flags name a client certificate or a
+// CA, it also serves for mutual TLS.
 func (n *localNode) trust(c *tls.Config, who *identity) {
 	pair := readNodePair(n.Cert, n.Key)
 	if who.pair == nil && c.RootCAs == nil {

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// inEmptyShell moves to a new directory, and clears the variables of the commands. It returns a function that writes files.
+// inEmptyShell moves to a new directory, and clears the variables of the commands. It returns a
+// function that writes files.
 func inEmptyShell(t *testing.T) func(name, text string) {
 	t.Chdir(t.TempDir())
 	usual, app := defaultAddr, httptest.NewServer(http.NotFoundHandler())

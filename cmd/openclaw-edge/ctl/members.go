@@ -100,7 +100,8 @@ func memberRows(c *api.Cluster) (rows [][]string) {
 	return rows
 }
 
-// votersText says how many voters there are, how many there should be, and how many may fail. It is empty if the node reports only the first.
+// votersText says how many voters there are, how many there should be, and how many may fail. It is
+// empty if the node reports only the first.
 func votersText(c *api.Cluster) string {
 	voters := 0
 	for _, m := range c.Members {

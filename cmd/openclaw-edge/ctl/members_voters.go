@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// A scale-down is safe only once every member has the new gossip.voters. The finding voters_differ cannot tell, because it waits for a rollout to
-// settle. So the command compares the numbers in the response that it shows, which also works with the nodes of older releases.
+// A scale-down is safe only once every member has the new gossip.voters. The finding voters_differ
+// cannot tell, because it waits for a rollout to settle. So the command compares the numbers in the
+// response that it shows, which also works with the nodes of older releases.
 
 // differingVoter is a member that is not known to have the gossip.voters of the queried node.
 type differingVoter struct{ node, reason string }
@@ -51,7 +52,8 @@ func differingVotersText(c *api.Cluster) string {
 	return "gossip.voters differs or is unknown on " + strings.Join(members, ", ")
 }
 
-// withDifferingVoters adds the list voters_differ to a response of /v1/cluster that has wanted_voters. It keeps all other bytes.
+// withDifferingVoters adds the list voters_differ to a response of /v1/cluster that has
+// wanted_voters. It keeps all other bytes.
 func withDifferingVoters(body []byte) []byte {
 	var c api.Cluster
 	if json.Unmarshal(body, &c) != nil || c.WantedVoters == 0 {

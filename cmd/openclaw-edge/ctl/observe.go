@@ -59,7 +59,8 @@ func (c *observeCmd) Run(s *session) error {
 	return s.meant(err, c.Limit, s.limitNames)
 }
 
-// post sends a batch. An error is fatal if the node rejects the token, or is ready and does not know the name or the route.
+// post sends a batch. An error is fatal if the node rejects the token, or is ready and does not
+// know the name or the route.
 func (c *observeCmd) post(s *session, batch []byte) (response []byte, isFatal bool, err error) {
 	status, response, err := c.send(s, batch)
 	if status == http.StatusNotFound { // a node that is starting may still learn the limit from its peers

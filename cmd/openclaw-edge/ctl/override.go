@@ -72,7 +72,8 @@ func (c *planOverrideCmd) addExpiry(overrides map[string]map[string]any) error {
 	return nil
 }
 
-// parseOverrides returns the fields of each limit's override. A nil map, which is null in JSON, removes one.
+// parseOverrides returns the fields of each limit's override. A nil map, which is null in JSON,
+// removes one.
 func parseOverrides(words []string) (map[string]map[string]any, error) {
 	all := map[string]map[string]any{}
 	for _, word := range words {
@@ -107,7 +108,8 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 	return all, nil
 }
 
-// overridesText lists a customer's overrides as "plan override" takes them, each followed by its expiry.
+// overridesText lists a customer's overrides as "plan override" takes them, each followed by its
+// expiry.
 func overridesText(c *api.Customer) string {
 	var words []string
 	for _, o := range c.Overrides {

@@ -84,7 +84,8 @@ func (c *customerArg) send(s *session, r request) error {
 	return nil
 }
 
-// blockText describes the reason and expiry of a block on the customer itself, as opposed to a block on a network that contains it.
+// blockText describes the reason and expiry of a block on the customer itself, as opposed to a
+// block on a network that contains it.
 func blockText(c *api.Customer) string {
 	if c.BlockedUntil != nil {
 		return "blocked until " + c.BlockedUntil.Format(time.RFC3339) + ": " + name(c.Blocked)
@@ -92,7 +93,8 @@ func blockText(c *api.Customer) string {
 	return "blocked: " + name(c.Blocked)
 }
 
-// prefixLength returns the prefix length in a customer such as ip=203.0.113.0/24. A value without one is a single IPv4 address.
+// prefixLength returns the prefix length in a customer such as ip=203.0.113.0/24. A value without
+// one is a single IPv4 address.
 func prefixLength(customer string) int {
 	_, value, _ := strings.Cut(customer, "=")
 	if network, err := netip.ParsePrefix(value); err == nil {

@@ -9,7 +9,8 @@ import (
 
 const progressEvery = 200 * time.Millisecond
 
-// progress keeps one line on standard error up to date, if that is a terminal. stop erases the line, and may be called twice.
+// progress keeps one line on standard error up to date, if that is a terminal. stop erases the
+// line, and may be called twice.
 func (s *session) progress(status func() string) (stop func()) {
 	if !s.liveErrs {
 		return func() {}

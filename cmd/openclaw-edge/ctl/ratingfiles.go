@@ -39,7 +39,8 @@ func (c *ratingsCmd) importFile(s *session) error {
 	return nil
 }
 
-// exportFile writes nothing unless the download is complete, because a part of the file would look like all of it.
+// exportFile writes nothing unless the download is complete, because a part of the file would look
+// like all of it.
 func (c *ratingsCmd) exportFile(s *session) error {
 	file := *c.Export
 	if file == "-" && s.json {

@@ -142,7 +142,8 @@ func (f *logFiles) close() {
 	}
 }
 
-// status returns a progress line with the number of bytes read. It includes the total size if all logs are regular files.
+// status returns a progress line with the number of bytes read. It includes the total size if all
+// logs are regular files.
 func (f *logFiles) status() string {
 	read, total := f.read.Load(), int64(0)
 	for _, info := range f.infos {

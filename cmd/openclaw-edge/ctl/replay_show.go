@@ -14,7 +14,8 @@ import (
 
 const histogramWidth = 40
 
-// showReplay writes the report to standard output, and formats, skipped lines and warnings to standard error.
+// showReplay writes the report to standard output, and formats, skipped lines and warnings to
+// standard error.
 func (s *session) showReplay(r *replay.Report) error {
 	if s.json {
 		body, err := json.Marshal(r)
@@ -71,7 +72,8 @@ func (s *session) showReplayTables(r *replay.Report) {
 	s.say("")
 }
 
-// histogram returns a row for each of the bins 1, 2, 3-4, 5-8 and so on, starting at the first bin that is not empty.
+// histogram returns a row for each of the bins 1, 2, 3-4, 5-8 and so on, starting at the first bin
+// that is not empty.
 func histogram(counts []int) (rows [][]string) {
 	most := slices.Max(counts)
 	digits := len(strconv.Itoa(most))

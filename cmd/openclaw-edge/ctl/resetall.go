@@ -29,8 +29,8 @@ type resetStep struct {
 	lockoutOnly bool
 }
 
-// resetAll lists the keys through the usage export, and resets them one by one. Because it uses only existing routes, it works with strict limits, the
-// audit log and older nodes.
+// resetAll lists the keys through the usage export, and resets them one by one. Because it uses
+// only existing routes, it works with strict limits, the audit log and older nodes.
 func (c *resetCmd) resetAll(s *session) error {
 	switch {
 	case len(c.Key) > 0:
@@ -117,7 +117,8 @@ func fetchLimit(s *session, limit string) (api.Limit, error) {
 	return all.Limits[i], nil
 }
 
-// placesOf returns the source of each part of a key setting. For "org:header=X-Org+path=1", these are header=X-Org and path=1.
+// placesOf returns the source of each part of a key setting. For "org:header=X-Org+path=1", these
+// are header=X-Org and path=1.
 func placesOf(key string) []string {
 	places := strings.Split(key, "+")
 	for i, part := range places {
@@ -128,7 +129,8 @@ func placesOf(key string) []string {
 	return places
 }
 
-// isPrepaid reports whether a key has spent top-ups that never expire, which a reset would give back. Top-ups are spent after the capacity.
+// isPrepaid reports whether a key has spent top-ups that never expire, which a reset would give
+// back. Top-ups are spent after the capacity.
 func isPrepaid(u *api.Used) bool {
 	return u.Window == "lifetime" && u.ToppedUp > 0 && u.Used > u.Capacity
 }
@@ -147,7 +149,8 @@ func (p *resetPlan) execute(s *session) error {
 	return nil
 }
 
-// reset resets one key, and returns an error if the node reports having reset a different key than the one in the usage export.
+// reset resets one key, and returns an error if the node reports having reset a different key than
+// the one in the usage export.
 func (p *resetPlan) reset(s *session, step resetStep) error {
 	route, query := "/v1/reset/"+url.PathEscape(p.Limit), url.Values{}
 	if strings.ContainsAny(step.key, "%?") && slices.ContainsFunc(p.places, isPathPlace) {
@@ -167,8 +170,9 @@ func (p *resetPlan) reset(s *session, step resetStep) error {
 
 func isPathPlace(place string) bool { return strings.HasPrefix(place, "path") }
 
-// spellOut returns the parts of a key as query parameters, encoded as in an original request. The export shows URL paths decoded. If such a path were
-// sent back unchanged, the node would read a question mark in it as the start of a query.
+// spellOut returns the parts of a key as query parameters, encoded as in an original request. The
+// export shows URL paths decoded. If such a path were sent back unchanged, the node would read a
+// question mark in it as the start of a query.
 func (p *resetPlan) spellOut(key string) url.Values {
 	query := url.Values{}
 	for i, value := range api.Values(key, len(p.names)) {

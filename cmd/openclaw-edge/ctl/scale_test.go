@@ -20,8 +20,9 @@ limits: [{name: monthly, key: org, capacity: 1000, window: month, max_buckets: 2
 plans: {pro: {monthly: 100000}}
 `
 
-// With ten times the customers, each bulk command allocates about ten times as much, or less, in the command and the node together. One that copied
-// or encoded all customers again for each of them would allocate a hundred times as much.
+// With ten times the customers, each bulk command allocates about ten times as much, or less, in
+// the command and the node together. One that copied or encoded all customers again for each of
+// them would allocate a hundred times as much.
 func TestBulkCommandsAllocateLinearly(t *testing.T) {
 	seeds.SkipSlow(t)
 	const few, many = 200, 2000
@@ -61,7 +62,8 @@ func allocatedBytes() uint64 {
 	return m.TotalAlloc
 }
 
-// moveCustomers imports customers, moves them to another cluster, checks that all have arrived, and returns the cost of each command.
+// moveCustomers imports customers, moves them to another cluster, checks that all have arrived, and
+// returns the cost of each command.
 func moveCustomers(t testing.TB, customers int) map[string]commandCost {
 	files, costs := t.TempDir(), map[string]commandCost{}
 	cluster := func(name string) (dir string) {

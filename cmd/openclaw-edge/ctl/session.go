@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// maxAnswer is the maximum number of bytes that are read from a response. A hundred members, limits or keys take only a few kilobytes.
+// maxAnswer is the maximum number of bytes that are read from a response. A hundred members, limits
+// or keys take only a few kilobytes.
 const maxAnswer = 64 << 20
 
 // noRouteWords stand for api.CodeNoRoute in the errors of nodes that are too old to send a code.
@@ -60,7 +61,8 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	return s, s.chooseNode()
 }
 
-// chooseNode sets the address and the credentials of the node that the flags mean. A missing node is no error here, because some commands need none.
+// chooseNode sets the address and the credentials of the node that the flags mean. A missing node
+// is no error here, because some commands need none.
 func (s *session) chooseNode() error {
 	f := s.flags
 	scheme := "http://"
@@ -111,7 +113,8 @@ func (s *session) chooseNode() error {
 	return nil
 }
 
-// requireNode precedes each request. It looks for a missing node again, because observe may start before its node.
+// requireNode precedes each request. It looks for a missing node again, because observe may start
+// before its node.
 func (s *session) requireNode() error {
 	if s.base == "" {
 		if err := s.chooseNode(); err != nil {
@@ -133,8 +136,9 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
-// trustThisMachine disables certificate verification if the node's address is on this machine. The node's certificate is issued for the name that other
-// hosts use, so it would not match a loopback address.
+// trustThisMachine disables certificate verification if the node's address is on this machine. The
+// node's certificate is issued for the name that other hosts use, so it would not match a loopback
+// address.
 func (s *session) trustThisMachine() {
 	if onThisMachine(s.base) {
 		c := s.http.Transport.(*http.Transport).TLSClientConfig
@@ -142,7 +146,8 @@ func (s *session) trustThisMachine() {
 	}
 }
 
-// baseURL returns the base URL for addr, which is a URL, HOST:PORT or :PORT. The last two forms get the given scheme.
+// baseURL returns the base URL for addr, which is a URL, HOST:PORT or :PORT. The last two forms get
+// the given scheme.
 func baseURL(addr, scheme string) (string, error) {
 	full := addr
 	if !strings.Contains(addr, "://") {
@@ -191,8 +196,8 @@ func (s *session) call(method, path string) (status int, body []byte, err error)
 	return s.do(request{method: method, path: path})
 }
 
-// do sends a request to the node and reads the response. A success and a denied take return a nil error. Any other outcome is an error that says what to
-// do.
+// do sends a request to the node and reads the response. A success and a denied take return a nil
+// error. Any other outcome is an error that says what to do.
 func (s *session) do(r request) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()

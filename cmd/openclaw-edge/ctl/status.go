@@ -55,7 +55,8 @@ func (*statusCmd) Run(s *session) error {
 	return nil
 }
 
-// saySteps prints the action of a finding with one step on each line, unless an earlier action includes it. It returns the actions printed so far.
+// saySteps prints the action of a finding with one step on each line, unless an earlier action
+// includes it. It returns the actions printed so far.
 func (s *session) saySteps(action string, earlier []string) []string {
 	if action == "" || slices.ContainsFunc(earlier, func(a string) bool { return strings.HasSuffix(a, action) }) {
 		return earlier

@@ -114,7 +114,8 @@ func usageCells(u *api.Used, previous bool) []string {
 	return []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), left, total, orDash(u.Plan), when + standing(u)}
 }
 
-// standing returns notes on a key that its figures do not show, such as an override, a debt or a lockout. Each note starts with a comma.
+// standing returns notes on a key that its figures do not show, such as an override, a debt or a
+// lockout. Each note starts with a comma.
 func standing(u *api.Used) (text string) {
 	if u.CapacityFrom == "override" {
 		text += ", capacity overridden"

@@ -85,13 +85,15 @@ func decodeUsagePage(stream *gob.Decoder, page *api.UsagePage) error {
 
 // usageFormat is an output format of an export.
 type usageFormat interface {
-	// row returns the text of a row, valid until the next call. All rows pass it before write is called.
+	// row returns the text of a row, valid until the next call. All rows pass it before write is
+	// called.
 	row(keys []string, u *api.Used) []byte
 	// write writes the whole export. The caller checks out for an error.
 	write(out *bufio.Writer, all *api.UsagePage, rows *sortedRows) error
 }
 
-// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
+// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that
+// somebody could bill from.
 func exportUsage(s *session, query url.Values) error {
 	var format usageFormat = &usageColumns{previous: query.Has("window")}
 	if s.csv {

@@ -28,8 +28,9 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// The test makes calls of 300 tokens against a quota of 1,000. Their cost is known only afterwards, so four are allowed. The node uses the config
-// from the comments in envoy-ai.yaml, and receives the descriptors that Envoy would send.
+// The test makes calls of 300 tokens against a quota of 1,000. Their cost is known only afterwards,
+// so four are allowed. The node uses the config from the comments in envoy-ai.yaml, and receives
+// the descriptors that Envoy would send.
 func TestEnvoyChargesTokensAfterTheAnswer(t *testing.T) {
 	text := deployed(t, "envoy-ai.yaml")
 	before, after := aiDescriptors(t, text)
@@ -74,7 +75,8 @@ func TestEnvoyChargesTokensAfterTheAnswer(t *testing.T) {
 	}
 }
 
-// aiDescriptors validates an Envoy config, and returns the rate limits that Envoy applies before a call and after its response.
+// aiDescriptors validates an Envoy config, and returns the rate limits that Envoy applies before a
+// call and after its response.
 func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit) {
 	t.Helper()
 	manager := aiManager(t, text)
@@ -123,7 +125,8 @@ func aiManager(t *testing.T, text string) *managerv3.HttpConnectionManager {
 	return manager
 }
 
-// routeOf returns the first route that matches a request. It supports only the kinds of matchers that envoy-ai.yaml uses.
+// routeOf returns the first route that matches a request. It supports only the kinds of matchers
+// that envoy-ai.yaml uses.
 func routeOf(t *testing.T, manager *managerv3.HttpConnectionManager, method, path string, background bool) *routev3.Route {
 	t.Helper()
 	matches := func(pattern, text string) bool { return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(text) }
@@ -179,7 +182,8 @@ func TestEnvoyBillsOnlyRequestsThatGenerate(t *testing.T) {
 	}
 }
 
-// Envoy's set_metadata skips a namespace that an earlier filter has written, unless allow_overwrite is set.
+// Envoy's set_metadata skips a namespace that an earlier filter has written, unless allow_overwrite
+// is set.
 func TestEnvoyAppliesTheDefaultCostIfBackgroundIsFalse(t *testing.T) {
 	filters := aiManager(t, deployed(t, "envoy-ai.yaml")).HttpFilters
 	var finder jsonv3.JsonToMetadata
@@ -192,7 +196,8 @@ func TestEnvoyAppliesTheDefaultCostIfBackgroundIsFalse(t *testing.T) {
 	}
 }
 
-// Until a cluster has had traffic, Envoy checks it at no_traffic_interval, by default 60 s. Meanwhile it avoids a node that failed its first check.
+// Until a cluster has had traffic, Envoy checks it at no_traffic_interval, by default 60 s.
+// Meanwhile it avoids a node that failed its first check.
 func TestEnvoyUsesANodeSoonAfterItBecomesReady(t *testing.T) {
 	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
 		check := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1].HealthChecks[0]

@@ -32,7 +32,8 @@ func connectionManager(t *testing.T, text string) *managerv3.HttpConnectionManag
 	return manager
 }
 
-// rateLimitService validates the rate limit filter of a shipped file, and returns how it calls the nodes.
+// rateLimitService validates the rate limit filter of a shipped file, and returns how it calls the
+// nodes.
 func rateLimitService(t *testing.T, file string, markers ...string) *corev3.GrpcService {
 	t.Helper()
 	text := enable(deployed(t, file), markers...)

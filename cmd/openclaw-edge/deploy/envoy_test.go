@@ -1,7 +1,7 @@
 //go:build !race
 
-// This file is excluded from race builds. Envoy's protobuf messages span sixty packages, which are slow to compile a second time, and the race
-// detector has nothing to find here.
+// This file is excluded from race builds. Envoy's protobuf messages span sixty packages, which are
+// slow to compile a second time, and the race detector has nothing to find here.
 
 package deploy_test
 
@@ -34,7 +34,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// uncomment returns the commented-out block of text that begins with the given first line, with the comment prefix removed from each line.
+// uncomment returns the commented-out block of text that begins with the given first line, with the
+// comment prefix removed from each line.
 func uncomment(t *testing.T, text, first string) (block string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -55,8 +56,9 @@ func uncomment(t *testing.T, text, first string) (block string) {
 	return block
 }
 
-// envoyConfig parses an Envoy configuration as Envoy does: it converts the YAML to JSON and then to Envoy's protobuf messages, rejects unknown
-// fields, and checks every constraint that the messages declare.
+// envoyConfig parses an Envoy configuration as Envoy does: it converts the YAML to JSON and then to
+// Envoy's protobuf messages, rejects unknown fields, and checks every constraint that the messages
+// declare.
 func envoyConfig(t *testing.T, text string) *bootstrapv3.Bootstrap {
 	t.Helper()
 	var config bootstrapv3.Bootstrap
@@ -73,8 +75,9 @@ func envoyConfig(t *testing.T, text string) *bootstrapv3.Bootstrap {
 	return &config
 }
 
-// Envoy itself is not available to tests, so this test validates envoy.yaml against Envoy's protobuf messages. No limit may be keyed by a value that
-// the client controls, unless the lines for authenticated users are enabled.
+// Envoy itself is not available to tests, so this test validates envoy.yaml against Envoy's
+// protobuf messages. No limit may be keyed by a value that the client controls, unless the lines
+// for authenticated users are enabled.
 func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 	text := deployed(t, "envoy.yaml")
 	for by, text := range map[string]string{"address": text, "browser": strings.ReplaceAll(text, "#cors ", ""), "user": strings.ReplaceAll(text, "#user ", "")} {
@@ -104,7 +107,8 @@ func TestEnvoyLimitsEverySpellingOfTheLogin(t *testing.T) {
 	}
 }
 
-// sendDescriptors returns the node's status for a request. Like Envoy with skip_if_absent, it omits the entries without a value.
+// sendDescriptors returns the node's status for a request. Like Envoy with skip_if_absent, it omits
+// the entries without a value.
 func sendDescriptors(t *testing.T, address string, asked [][]config.EnvoyEntry, values map[string]string) int {
 	t.Helper()
 	var descriptors []string
@@ -130,7 +134,8 @@ func sendDescriptors(t *testing.T, address string, asked [][]config.EnvoyEntry, 
 	return resp.StatusCode
 }
 
-// The manual's config for headers gives each user a bucket, and leaves anonymous visitors to their own limit.
+// The manual's config for headers gives each user a bucket, and leaves anonymous visitors to their
+// own limit.
 func TestEnvoyLimitsByAnOptionalHeader(t *testing.T) {
 	page, err := os.ReadFile("../docs/integrations/envoy.md")
 	if err != nil {
@@ -242,7 +247,8 @@ func TestEnvoyWaitsForStrictLimitsAndFailsClosed(t *testing.T) {
 func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 	config := envoyConfig(t, text)
 
-	// Envoy's validation does not cover references, so check that everything that the config names is defined.
+	// Envoy's validation does not cover references, so check that everything that the config names
+	// is defined.
 	clusters := map[string]bool{}
 	for _, c := range config.StaticResources.Clusters {
 		clusters[c.Name] = true
@@ -317,7 +323,8 @@ func edgeRules(t *testing.T, text string) map[string][]config.EnvoyRule {
 	return c.Envoy
 }
 
-// shape returns the descriptor that Envoy builds for a rate limit. Values that come from the request are "?".
+// shape returns the descriptor that Envoy builds for a rate limit. Values that come from the
+// request are "?".
 func shape(limit *routev3.RateLimit) (d []config.EnvoyEntry) {
 	for _, a := range limit.Actions {
 		switch {
@@ -345,8 +352,8 @@ func matched(rules []config.EnvoyRule, d []config.EnvoyEntry) bool {
 	return false
 }
 
-// The manual has a command that verifies that an Istio gateway is rate limited. This test runs it against a stand-in for the gateway, which asks a
-// node and returns the node's headers, as Envoy does.
+// The manual has a command that verifies that an Istio gateway is rate limited. This test runs it
+// against a stand-in for the gateway, which asks a node and returns the node's headers, as Envoy does.
 func TestTheIstioCheckFailsIfNothingIsLimited(t *testing.T) {
 	tier.Tool(t, "curl")
 	page, err := os.ReadFile("../docs/integrations/envoy.md")

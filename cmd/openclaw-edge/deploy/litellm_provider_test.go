@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// provider stands in for OpenAI, vLLM and Anthropic. Each response has 100 input and 400 output tokens, most of them hidden reasoning. A prompt names
-// its customer as "org=NAME", and "slow=300" delays the response by 300 ms.
+// provider stands in for OpenAI, vLLM and Anthropic. Each response has 100 input and 400 output
+// tokens, most of them hidden reasoning. A prompt names its customer as "org=NAME", and "slow=300"
+// delays the response by 300 ms.
 type provider struct {
 	mu     sync.Mutex // guards the rest
 	tokens map[string]int

@@ -49,7 +49,8 @@ async def auth(request, api_key):
 	"fastapi_sso/sso/microsoft.py": "class MicrosoftSSO: pass\n",
 }
 
-// liteLLMRoute is a route that the manual says is counted. MODEL and PROMPT in its path and body are replaced.
+// liteLLMRoute is a route that the manual says is counted. MODEL and PROMPT in its path and body
+// are replaced.
 type liteLLMRoute struct {
 	name, path, body string
 	streamPath       string // the path for streams, on routes where the path rather than the body selects streaming
@@ -146,8 +147,8 @@ func startLiteLLM(t *testing.T) *liteLLM {
 	return l
 }
 
-// call sends a request on behalf of an organization. Each string in the parameter more is an additional field of the body or an additional word of the
-// prompt.
+// call sends a request on behalf of an organization. Each string in the parameter more is an
+// additional field of the body or an additional word of the prompt.
 func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stream bool, more ...string) reply {
 	path, body, prompt := route.path, `"model": "MODEL", `+route.body, "org="+org
 	if stream && route.streamPath != "" {
@@ -183,8 +184,8 @@ func (l *liteLLM) call(t *testing.T, route liteLLMRoute, org, model string, stre
 	return reply{resp.StatusCode, resp.Header, text}
 }
 
-// expect waits until a bucket, given as LIMIT/KEY, has want tokens of settled usage and nothing reserved. It gives up before a
-// reservation would expire by itself.
+// expect waits until a bucket, given as LIMIT/KEY, has want tokens of settled usage and nothing
+// reserved. It gives up before a reservation would expire by itself.
 func (l *liteLLM) expect(t *testing.T, bucket string, want int) {
 	t.Helper()
 	var b api.Bucket
@@ -254,7 +255,8 @@ func (l *liteLLM) billsPrices(t *testing.T) {
 	}
 }
 
-// saysWhenToRetry checks that denials have their retry headers, except on the routes for which the manual says that LiteLLM drops them.
+// saysWhenToRetry checks that denials have their retry headers, except on the routes for which the
+// manual says that LiteLLM drops them.
 func (l *liteLLM) saysWhenToRetry(t *testing.T) {
 	page, err := os.ReadFile("../docs/integrations/litellm.md")
 	if err != nil {
@@ -297,7 +299,8 @@ func (l *liteLLM) servesAsManyWorkersAsSlots(t *testing.T) {
 	})
 }
 
-// fourCalls makes four concurrent calls, which fill the model's concurrency limit, and waits until they have ended.
+// fourCalls makes four concurrent calls, which fill the model's concurrency limit, and waits until
+// they have ended.
 func (l *liteLLM) fourCalls(t *testing.T, org string, more ...string) {
 	var calls sync.WaitGroup
 	for range 4 {
@@ -319,8 +322,8 @@ func (l *liteLLM) freesSlotsAfterAPause(t *testing.T) {
 	l.expect(t, "tokens/paused", 4*500)
 }
 
-// freesSlotsAfterACrash checks that finished calls hold no concurrency slots after a restart. The node saves a snapshot while the calls run, and
-// crashes after it has confirmed their settlements.
+// freesSlotsAfterACrash checks that finished calls hold no concurrency slots after a restart. The
+// node saves a snapshot while the calls run, and crashes after it has confirmed their settlements.
 func (l *liteLLM) freesSlotsAfterACrash(t *testing.T) {
 	snapshot := time.AfterFunc(time.Second, func() { l.node.Snapshot() })
 	defer snapshot.Stop()

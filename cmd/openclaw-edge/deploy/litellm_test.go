@@ -19,7 +19,8 @@ limits:
 groups: {chat: [tokens, money, gpu]}
 `
 
-// This test runs the LiteLLM callback against a real node. A stand-in for LiteLLM's proxy calls the callback's hooks.
+// This test runs the LiteLLM callback against a real node. A stand-in for LiteLLM's proxy calls the
+// callback's hooks.
 func TestLiteLLMReservesAndSettles(t *testing.T) {
 	python := tier.Tool(t, "python3")
 	node := process.Start(t, process.Options{Config: limitsOfLiteLLM})

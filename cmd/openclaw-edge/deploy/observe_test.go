@@ -79,7 +79,8 @@ func TestObserveExitsOnMistakes(t *testing.T) {
 	}
 }
 
-// A node without a config learns its limits from its peers, so an unknown name is no mistake until the node is ready.
+// A node without a config learns its limits from its peers, so an unknown name is no mistake until
+// the node is ready.
 func TestObserveOutlivesAStartingNodeAndEndsOnSIGTERM(t *testing.T) {
 	var isReady, hasReport atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -179,7 +180,8 @@ func TestTheObserveUnitFollowsItsLog(t *testing.T) {
 	})
 }
 
-// BenchmarkObserve gives the same log to observe and to fail2ban-regex, and reports lines per second of each program's CPU time.
+// BenchmarkObserve gives the same log to observe and to fail2ban-regex, and reports lines per
+// second of each program's CPU time.
 func BenchmarkObserve(b *testing.B) {
 	const lines = 300_000
 	fail2ban, err := exec.LookPath("fail2ban-regex")

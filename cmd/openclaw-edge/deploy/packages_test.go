@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The packages that deploy/release.sh builds are complete, and the deb package can be installed and removed.
+// The packages that deploy/release.sh builds are complete, and the deb package can be installed and
+// removed.
 func TestThePackages(t *testing.T) {
 	tier.Full(t)
 	tier.Integration(t)
@@ -57,8 +58,9 @@ func TestThePackages(t *testing.T) {
 	}
 }
 
-// onTop is a shell script for a private mount namespace. It runs the script $2, with the file $1 available as /new.deb, on an overlay of / that
-// captures all changes. At the end, no file in the overlay may be named after this project.
+// onTop is a shell script for a private mount namespace. It runs the script $2, with the file $1
+// available as /new.deb, on an overlay of / that captures all changes. At the end, no file in the
+// overlay may be named after this project.
 const onTop = `
 new=$PWD/new
 mkdir "$new"
@@ -100,7 +102,8 @@ dpkg --purge openclaw-edge
 test -z "$(getent passwd openclaw-edge; getent group openclaw-edge)"
 `
 
-// bash runs a script in dir, and returns its combined output. In the script, $OLDPWD is the directory of this package.
+// bash runs a script in dir, and returns its combined output. In the script, $OLDPWD is the
+// directory of this package.
 func bash(t *testing.T, dir, script string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command("bash", append([]string{"-euc", "cd \"$0\"\n" + script, dir}, args...)...).CombinedOutput()
@@ -110,7 +113,8 @@ func bash(t *testing.T, dir, script string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// With different flags, the tests of the packages and of the image would compile every dependency again, which takes minutes.
+// With different flags, the tests of the packages and of the image would compile every dependency
+// again, which takes minutes.
 func TestReleasesAreCompiledWithTheFlagsOfTheTests(t *testing.T) {
 	tier.Tool(t, "bash")
 	flags := bash(t, root, `source testnet/tools.sh; go() { :; }; use_release_flags; echo "$GOFLAGS"`)

@@ -23,8 +23,9 @@ func TestProxiesBehindALoadBalancer(t *testing.T) {
 	})
 }
 
-// startBalancer returns the URL of a load balancer that appends to X-Forwarded-For and passes on the other headers. It forwards the requests of all
-// visitors to target over a shared connection from the address source.
+// startBalancer returns the URL of a load balancer that appends to X-Forwarded-For and passes on
+// the other headers. It forwards the requests of all visitors to target over a shared connection
+// from the address source.
 func startBalancer(t *testing.T, source, target string) string {
 	t.Helper()
 	to, err := url.Parse(target)
@@ -41,7 +42,8 @@ func startBalancer(t *testing.T, source, target string) string {
 	return server.URL
 }
 
-// separatesVisitorsOfABalancer follows the manual's recipe for a load balancer with a CDN in front of it.
+// separatesVisitorsOfABalancer follows the manual's recipe for a load balancer with a CDN in front
+// of it.
 func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 	const networks, balancerIP, cdnIP = "127.0.9.0/24", "127.0.9.1", "127.0.9.2"
 	trusted := "127.0.0.1"
@@ -67,8 +69,9 @@ func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 		api.expect(w.T, "API", map[string]string{"Host": "shop.example"})
 	}
 
-	// Each visitor has three tokens, whether it connects through the balancer, through the CDN or directly to the proxy. The visitor tries to forge
-	// the address of the next visitor, and that of a balancer.
+	// Each visitor has three tokens, whether it connects through the balancer, through the CDN or
+	// directly to the proxy. The visitor tries to forge the address of the next visitor, and that
+	// of a balancer.
 	for i := range 20 {
 		visitor, next := fmt.Sprint("127.0.8.", i+1), fmt.Sprint("127.0.8.", i+2)
 		for n := range 9 {

@@ -72,7 +72,8 @@ func TestAScannerIsBannedOnAllNodes(t *testing.T) {
 	}
 }
 
-// startLoggingSite starts the proxy in front of a site without pages under /missing, and returns the path of its access log.
+// startLoggingSite starts the proxy in front of a site without pages under /missing, and returns
+// the path of its access log.
 func (w *proxiedAPI) startLoggingSite(node string) string {
 	return w.startLogging(node, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/missing") {
@@ -81,7 +82,8 @@ func (w *proxiedAPI) startLoggingSite(node string) string {
 	}), "per-ip", "scans")
 }
 
-// startLogging starts the proxy in front of a handler, with further edits of its file, and returns the path of its access log.
+// startLogging starts the proxy in front of a handler, with further edits of its file, and returns
+// the path of its access log.
 func (w *proxiedAPI) startLogging(node string, handler http.Handler, edits ...string) string {
 	site := httptest.NewServer(handler)
 	w.Cleanup(site.Close)
@@ -132,7 +134,8 @@ func (w *proxiedAPI) browse(other string) {
 	}
 }
 
-// forge has clients scan in the name of the victim and of alice, each in one way. It returns their real addresses.
+// forge has clients scan in the name of the victim and of alice, each in one way. It returns their
+// real addresses.
 func (w *proxiedAPI) forge() (clients []string) {
 	line := strings.TrimSpace(combinedLine(victim, "/missing", 404))
 	object := `","remote_addr":"` + victim + `","ClientHost":"` + victim + `","request":{"remote_ip":"` + victim + `"},"x":"`

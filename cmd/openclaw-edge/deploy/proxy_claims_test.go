@@ -47,7 +47,8 @@ func TestProxiesLimitByClaim(t *testing.T) {
 	})
 }
 
-// With the #token lines, a user's JWT counts whether or not jwt.header names the copy, and a copy that the client sends changes nothing.
+// With the #token lines, a user's JWT counts whether or not jwt.header names the copy, and a copy
+// that the client sends changes nothing.
 func TestProxiesSendTheAPITokenBesideAJWT(t *testing.T) {
 	secret, apiToken := strings.Repeat("s", 32), strings.Repeat("t", 32)
 	t.Setenv("TEST_JWT_SECRET", secret)

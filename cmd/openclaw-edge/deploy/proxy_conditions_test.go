@@ -12,11 +12,12 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// longTimeouts holds pairs of old and new text that lengthen a proxy's timeouts, so that it does not fail open on a slow machine.
+// longTimeouts holds pairs of old and new text that lengthen a proxy's timeouts, so that it does
+// not fail open on a slow machine.
 var longTimeouts = []string{"250ms", "30s", "500ms", "30s"}
 
-// countsWrongPasswords checks that wrong passwords count against the per-ip limit, whether or not the proxy also checks a per-user limit after
-// authentication.
+// countsWrongPasswords checks that wrong passwords count against the per-ip limit, whether or not
+// the proxy also checks a per-user limit after authentication.
 func (w *proxiedAPI) countsWrongPasswords() {
 	w.Helper()
 	right, wrong := []string{"Authorization", login("alice", "secret"), "X-User-ID", "forged"}, []string{"Authorization", login("alice", "guess")}
@@ -39,7 +40,8 @@ func (w *proxiedAPI) countsWrongPasswords() {
 	}
 }
 
-// deniesAlike checks that per-ip denies the request with either list of headers, and that the responses differ only in times.
+// deniesAlike checks that per-ip denies the request with either list of headers, and that the
+// responses differ only in times.
 func (w *proxiedAPI) deniesAlike(client, request string, a, b []string) {
 	w.Helper()
 	describe := func(headers []string) string {
@@ -52,7 +54,8 @@ func (w *proxiedAPI) deniesAlike(client, request string, a, b []string) {
 	}
 }
 
-// forwardsHeadersUnlessCheckWarns checks that each header reaches the node, unless the config check warns that this proxy does not forward it.
+// forwardsHeadersUnlessCheckWarns checks that each header reaches the node, unless the config check
+// warns that this proxy does not forward it.
 func (w *proxiedAPI) forwardsHeadersUnlessCheckWarns(node *headerRecorder) {
 	w.Helper()
 	const upgrade, key = "Upgrade: websocket\r\n", "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"

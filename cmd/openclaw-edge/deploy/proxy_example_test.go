@@ -19,7 +19,8 @@ type exampleStep struct {
 	Want            []int
 }
 
-// The tests in testnet/internal/frameworks run the same scenarios against the middleware. The first segment of a path names the limit.
+// The tests in testnet/internal/frameworks run the same scenarios against the middleware. The first
+// segment of a path names the limit.
 func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 	text, err := os.ReadFile("../../../node/client/testdata/example.json")
 	if err != nil {
@@ -57,10 +58,12 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 	})
 }
 
-// exampleClient is the client of one scenario: its source address, its value for $K, and the limit that the proxy checks for it.
+// exampleClient is the client of one scenario: its source address, its value for $K, and the limit
+// that the proxy checks for it.
 type exampleClient struct{ address, key, limit string }
 
-// runExampleStep sends the requests of a step. It checks the status of each response, and the header fields of the last one.
+// runExampleStep sends the requests of a step. It checks the status of each response, and the
+// header fields of the last one.
 func (w *proxiedAPI) runExampleStep(scenario string, step exampleStep, client exampleClient) {
 	var headers []string
 	for name, value := range step.Headers {
@@ -79,7 +82,8 @@ func (w *proxiedAPI) runExampleStep(scenario string, step exampleStep, client ex
 	}
 }
 
-// expectLockout checks a bucket, given as LIMIT/KEY. Retry-After would not show a lockout that is shorter than the wait for a token.
+// expectLockout checks a bucket, given as LIMIT/KEY. Retry-After would not show a lockout that is
+// shorter than the wait for a token.
 func (w *proxiedAPI) expectLockout(bucket string, maxMS int64) {
 	w.Helper()
 	resp, err := http.Get("http://" + w.lastNode + "/v1/buckets/" + bucket)

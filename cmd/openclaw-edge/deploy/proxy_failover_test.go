@@ -45,7 +45,8 @@ func TestReleasedProxyFilesFailOverToASecondNode(t *testing.T) {
 	}
 }
 
-// released returns a file of this directory from the last release whose proxies knew nothing of readiness.
+// released returns a file of this directory from the last release whose proxies knew nothing of
+// readiness.
 func released(t *testing.T, name string) string {
 	text, err := exec.CommandContext(t.Context(), "git", "show", "5c23f0f:./"+name).Output()
 	if err != nil {
@@ -77,7 +78,8 @@ func (w *proxiedAPI) failsOver() {
 	}
 }
 
-// The second node stops as soon as the first is back, before any health check of the proxy has noticed that.
+// The second node stops as soon as the first is back, before any health check of the proxy has
+// noticed that.
 func TestARollingRestartLiftsNoLimit(t *testing.T) {
 	tier.Integration(t)
 	for _, p := range proxiesWithFailover() {
@@ -87,7 +89,8 @@ func TestARollingRestartLiftsNoLimit(t *testing.T) {
 			addresses := []string{process.FreeAddr(t), process.FreeAddr(t)}
 			nodes := []*httptest.Server{startDenyingNode(t, addresses[0]), startDenyingNode(t, addresses[1])}
 			w.with("#failover ", "", w.node, addresses[0], "10.0.1.2:8080", addresses[1], "500ms", "30s")
-			// A long stop lets three health checks fail. After a short one, a proxy still remembers the first failed request.
+			// A long stop lets three health checks fail. After a short one, a proxy still remembers
+			// the first failed request.
 			const long, short = 7, 1
 			for turn, visits := range []int{long, long, short, short, short} {
 				i := turn % 2

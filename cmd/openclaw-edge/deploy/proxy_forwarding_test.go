@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// eachProxy runs test for each shipped configuration. The proxy is not started yet, and accepts any host name.
+// eachProxy runs test for each shipped configuration. The proxy is not started yet, and accepts any
+// host name.
 func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
 	tier.Integration(t)
 	for _, p := range proxied {
@@ -32,12 +33,14 @@ func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
 	}
 }
 
-// optionalLogin returns the edits to the proxy's config, as pairs of old and new text, that authenticate the clients that send credentials.
+// optionalLogin returns the edits to the proxy's config, as pairs of old and new text, that
+// authenticate the clients that send credentials.
 func (w *proxiedAPI) optionalLogin() []string {
 	return append([]string{"#user ", "", "#anon ", "", "#peruser ", ""}, w.inPlace...)
 }
 
-// hostHeader returns a header in which the API receives the visitor's host. Traefik can remove X-Forwarded-Host, but cannot set it from Host.
+// hostHeader returns a header in which the API receives the visitor's host. Traefik can remove
+// X-Forwarded-Host, but cannot set it from Host.
 func (w *proxiedAPI) hostHeader() string {
 	if w.program == "traefik" {
 		return "Host"
@@ -157,8 +160,9 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 	})
 }
 
-// ignoresNamesInConnection checks that a client cannot remove the headers that the proxy sets by listing them in the Connection header. If it lists a
-// header of its own there, that header must reach both the node and the API, or neither.
+// ignoresNamesInConnection checks that a client cannot remove the headers that the proxy sets by
+// listing them in the Connection header. If it lists a header of its own there, that header must
+// reach both the node and the API, or neither.
 func (w *proxiedAPI) ignoresNamesInConnection(node, api *headerRecorder) {
 	w.Helper()
 	const names = "x-user-id, X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI, X-Tier"
@@ -222,7 +226,8 @@ func (w *proxiedAPI) staysClosedForLargeRequests() {
 	}
 }
 
-// proxyBinary returns the path of a proxy. Traefik is optional even in CI, because Debian has no package for it.
+// proxyBinary returns the path of a proxy. Traefik is optional even in CI, because Debian has no
+// package for it.
 func proxyBinary(t *testing.T, name string) string {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil && name == "traefik" {

@@ -58,7 +58,8 @@ func (s *guideSite) wantBan(client, limit string) {
 	}
 }
 
-// wantServed waits until all earlier lines of the log have been reported, and checks that no client is banned. A test can call it once.
+// wantServed waits until all earlier lines of the log have been reported, and checks that no client
+// is banned. A test can call it once.
 func (s *guideSite) wantServed(clients ...string) {
 	s.Helper()
 	s.repeat(scanner, "GET", "/old/.env")
@@ -70,8 +71,8 @@ func (s *guideSite) wantServed(clients ...string) {
 	}
 }
 
-// relay returns a URL whose requests reach the site from the client's address, without the named headers. Programs connect from 127.0.0.1, which
-// is a trusted proxy and is never banned.
+// relay returns a URL whose requests reach the site from the client's address, without the named
+// headers. Programs connect from 127.0.0.1, which is a trusted proxy and is never banned.
 func (s *guideSite) relay(client string, without ...string) string {
 	relay := httptest.NewServer(&httputil.ReverseProxy{Transport: from(client).Transport, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(&url.URL{Scheme: "http", Host: strings.TrimPrefix(s.url, "http://")})

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// nginxLocations holds location blocks that override the shipped settings. OTHER stands for the address of a second API.
+// nginxLocations holds location blocks that override the shipped settings. OTHER stands for the
+// address of a second API.
 const nginxLocations = `
 location /admin { set $openclaw_limit per-ip; set $openclaw_realm Admins; auth_basic_user_file admins; proxy_pass http://api; }
 location /members { set $openclaw_limit per-ip; set $openclaw_anon $openclaw_preflight; proxy_pass http://api; }

@@ -33,8 +33,8 @@ limits:
 groups: {site: [members, anonymous]}
 `
 
-// Each user of two real OpenID providers gets exactly five requests, however many tokens they use. The test takes over 20 s, because it waits for
-// two fetches of keys, which are 10 s apart.
+// Each user of two real OpenID providers gets exactly five requests, however many tokens they use.
+// The test takes over 20 s, because it waits for two fetches of keys, which are 10 s apart.
 func TestNginxLimitsUsersOfOpenIDProviders(t *testing.T) {
 	binary := tier.Tool(t, "nginx")
 	if _, err := os.Stat(oidcPackages + "/node_modules/oidc-provider"); err != nil {
@@ -135,7 +135,8 @@ func (p oidcProvider) control(action string) {
 	p.post(from("127.0.0.1"), p.issuer+"/test/"+action, nil)
 }
 
-// signIn runs the authorization code flow with PKCE, and submits the provider's login and consent forms as a browser does.
+// signIn runs the authorization code flow with PKCE, and submits the provider's login and consent
+// forms as a browser does.
 func (p oidcProvider) signIn(name string) oidcTokens {
 	p.Helper()
 	browser := from("127.0.0.1")

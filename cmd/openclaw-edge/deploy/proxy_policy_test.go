@@ -57,7 +57,8 @@ func (w *proxiedAPI) enforce(limits string) {
 
 var policyName = regexp.MustCompile(`"([^"]+)"`)
 
-// expect sends a request such as "GET /" from an address. It checks the status, and the sorted names of the limits that applied.
+// expect sends a request such as "GET /" from an address. It checks the status, and the sorted
+// names of the limits that applied.
 func (w *proxiedAPI) expect(status int, limits, address, request string, headers ...string) reply {
 	w.Helper()
 	method, path, _ := strings.Cut(request, " ")
@@ -110,7 +111,8 @@ func (w *proxiedAPI) locksOutLoginsUntilReset() {
 	}
 	for _, path := range spellings {
 		r := w.expect(429, both, client, "POST "+path)
-		// A wait this long must come from the lockout, because the bucket refills a token within 180 seconds.
+		// A wait this long must come from the lockout, because the bucket refills a token within
+		// 180 seconds.
 		if wait, _ := strconv.Atoi(r.header.Get("Retry-After")); wait <= 900 || wait > 1801 {
 			w.Errorf("POST %s: Retry-After %q, want the rest of 30 minutes", path, r.header.Get("Retry-After"))
 		}

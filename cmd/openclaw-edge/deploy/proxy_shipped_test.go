@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// proxy describes how to start a proxy with one of the configurations in this directory, and how to give it user accounts.
+// proxy describes how to start a proxy with one of the configurations in this directory, and how to
+// give it user accounts.
 type proxy struct {
 	program, file string
 	args          func(dir, front string) []string
@@ -40,7 +41,8 @@ var proxied = []proxy{
 
 const bcrypted = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
 
-// This test runs each real proxy in front of a small API, with its shipped configuration in which only the addresses are changed.
+// This test runs each real proxy in front of a small API, with its shipped configuration in which
+// only the addresses are changed.
 func TestShippedConfigurationsOfProxies(t *testing.T) {
 	tier.Integration(t)
 	for _, p := range proxied {
@@ -70,14 +72,16 @@ func TestShippedConfigurationsOfProxies(t *testing.T) {
 	}
 }
 
-// checksAfterLogin returns the edits, as pairs of old and new text, that make the proxy check the given limit after authentication. The check before
-// authentication is switched to the limit named open, which allows everything.
+// checksAfterLogin returns the edits, as pairs of old and new text, that make the proxy check the
+// given limit after authentication. The check before authentication is switched to the limit named
+// open, which allows everything.
 func (w *proxiedAPI) checksAfterLogin(limit string) []string {
 	return append([]string{"#user ", "", "#peruser ", "", "per-ip", "open", "per-user", limit}, w.inPlace...)
 }
 
-// limitsByAddress checks that each address gets three requests and then 429, whatever it sends in X-Forwarded-For, and that another client has its
-// own three. Every response must have the RateLimit headers.
+// limitsByAddress checks that each address gets three requests and then 429, whatever it sends in
+// X-Forwarded-For, and that another client has its own three. Every response must have the
+// RateLimit headers.
 func (w *proxiedAPI) limitsByAddress() {
 	w.Helper()
 	spoofs := [][]string{nil, {"X-Forwarded-For", "203.0.113.1"}, {"X-Forwarded-For", "127.0.0.3, 127.0.0.1"},
@@ -89,7 +93,8 @@ func (w *proxiedAPI) limitsByAddress() {
 	w.stands(w.call(from("127.0.0.3"), "GET", "/orders", ""), "per-ip", 0)
 }
 
-// stands checks the status and the RateLimit headers of the response to a client's i-th request, counted from 0, under a limit of three.
+// stands checks the status and the RateLimit headers of the response to a client's i-th request,
+// counted from 0, under a limit of three.
 func (w *proxiedAPI) stands(r reply, limit string, i int) {
 	w.Helper()
 	status, field := 200, fmt.Sprintf(`"%s";a=%d;`, limit, max(0, 2-i))
@@ -104,7 +109,8 @@ func (w *proxiedAPI) stands(r reply, limit string, i int) {
 	}
 }
 
-// limitsWhoInventsNames checks that a client that sends a different X-User-ID with each request still has only one bucket.
+// limitsWhoInventsNames checks that a client that sends a different X-User-ID with each request
+// still has only one bucket.
 func (w *proxiedAPI) limitsWhoInventsNames() {
 	w.Helper()
 	c, allowed := from("127.0.0.4"), 0
@@ -118,8 +124,8 @@ func (w *proxiedAPI) limitsWhoInventsNames() {
 	}
 }
 
-// passesEverythingOn checks that requests reach the API unchanged, and that the API's errors reach the client. The node's own endpoints must not be
-// exposed: requests for their paths go to the API.
+// passesEverythingOn checks that requests reach the API unchanged, and that the API's errors reach
+// the client. The node's own endpoints must not be exposed: requests for their paths go to the API.
 func (w *proxiedAPI) passesEverythingOn() {
 	w.Helper()
 	body := strings.Repeat("a body ", 10_000)
@@ -140,8 +146,9 @@ func (w *proxiedAPI) passesEverythingOn() {
 	}
 }
 
-// asksOnceWhereItRedirects checks that a request is charged once and keeps its RateLimit headers when nginx redirects it internally, as try_files and
-// error_page do. nginx repeats its access check after such a redirect.
+// asksOnceWhereItRedirects checks that a request is charged once and keeps its RateLimit headers
+// when nginx redirects it internally, as try_files and error_page do. nginx repeats its access
+// check after such a redirect.
 func (w *proxiedAPI) asksOnceWhereItRedirects() {
 	w.Helper()
 	if w.program != "nginx" {
@@ -155,8 +162,9 @@ func (w *proxiedAPI) asksOnceWhereItRedirects() {
 	w.with()
 }
 
-// letsBrowsersAskFirst checks that CORS preflight requests are neither authenticated nor limited, because browsers send them without credentials and
-// cannot retry them. If the actual request is denied, the calling page must be able to read the denial and its retry time.
+// letsBrowsersAskFirst checks that CORS preflight requests are neither authenticated nor limited,
+// because browsers send them without credentials and cannot retry them. If the actual request is
+// denied, the calling page must be able to read the denial and its retry time.
 func (w *proxiedAPI) letsBrowsersAskFirst() {
 	w.Helper()
 	w.write("accounts", w.accounts)
@@ -180,7 +188,8 @@ func (w *proxiedAPI) letsBrowsersAskFirst() {
 	w.with()
 }
 
-// letsNobodyChooseTheLimit checks that a client cannot change the limit or the cost of the check through its path, query or headers.
+// letsNobodyChooseTheLimit checks that a client cannot change the limit or the cost of the check
+// through its path, query or headers.
 func (w *proxiedAPI) letsNobodyChooseTheLimit() {
 	w.Helper()
 	c := from("127.0.0.5")
@@ -197,7 +206,8 @@ func (w *proxiedAPI) letsNobodyChooseTheLimit() {
 	}
 }
 
-// survivesManyHeaders guards against a crash of HAProxy 2.6, which exited when it passed about 100 headers to Lua.
+// survivesManyHeaders guards against a crash of HAProxy 2.6, which exited when it passed about 100
+// headers to Lua.
 func (w *proxiedAPI) survivesManyHeaders() {
 	w.Helper()
 	var headers []string
@@ -215,7 +225,8 @@ func (w *proxiedAPI) survivesManyHeaders() {
 	}
 }
 
-// saysWhatIsMissing checks that a mistake in the configuration causes an error response, instead of silently allowing all requests.
+// saysWhatIsMissing checks that a mistake in the configuration causes an error response, instead of
+// silently allowing all requests.
 func (w *proxiedAPI) saysWhatIsMissing() {
 	w.Helper()
 	for limit, status := range map[string]int{"misspelt": 500, "per-user": 400} { // per-user fails because X-User-ID is missing
@@ -229,8 +240,8 @@ func (w *proxiedAPI) saysWhatIsMissing() {
 	}
 }
 
-// blamesNoClientForItsOwnMistakes checks that a route without a limit and an invalid check both fail, and that neither error claims that the client
-// has omitted a header.
+// blamesNoClientForItsOwnMistakes checks that a route without a limit and an invalid check both
+// fail, and that neither error claims that the client has omitted a header.
 func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 	w.Helper()
 	if w.program == "nginx" {
@@ -252,13 +263,15 @@ func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 	}
 }
 
-// withCost returns the edits, as pairs of old and new text, that make each shipped configuration send this cost with its checks.
+// withCost returns the edits, as pairs of old and new text, that make each shipped configuration
+// send this cost with its checks.
 func withCost(cost string) []string {
 	return []string{"openclaw_cost 1", "openclaw_cost " + cost, "/v1/check/per-ip\n", "/v1/check/per-ip?cost=" + cost + "\n",
 		"/v1/check/per-ip ", "/v1/check/per-ip?cost=" + cost + " ", "/v1/check/$openclaw_limit", "/v1/check/$openclaw_limit?cost=" + cost}
 }
 
-// A blocked customer and a cost above the capacity are denials. A proxy that fails open must not take them for an outage.
+// A blocked customer and a cost above the capacity are denials. A proxy that fails open must not
+// take them for an outage.
 func (w *proxiedAPI) deniesWhatCanNeverPass() {
 	w.Helper()
 	block(w.T, w.node, w.operatorToken, "ip=127.0.0.14")
@@ -284,8 +297,9 @@ func (w *proxiedAPI) passesTheReasonOn() {
 	}
 }
 
-// passesLegacyHeadersOn checks that clients get the three X-RateLimit headers, on allowed and denied requests, if the node has legacy_headers.
-// Otherwise they must get none of them, not even an empty one.
+// passesLegacyHeadersOn checks that clients get the three X-RateLimit headers, on allowed and
+// denied requests, if the node has legacy_headers. Otherwise they must get none of them, not even
+// an empty one.
 func (w *proxiedAPI) passesLegacyHeadersOn() {
 	w.Helper()
 	legacy, _ := w.startNode(true)
@@ -304,7 +318,8 @@ func (w *proxiedAPI) passesLegacyHeadersOn() {
 	}
 }
 
-// limitsByUser checks that each authenticated user gets three requests. A forged X-User-ID must neither be counted nor reach the API.
+// limitsByUser checks that each authenticated user gets three requests. A forged X-User-ID must
+// neither be counted nor reach the API.
 func (w *proxiedAPI) limitsByUser() {
 	w.Helper()
 	for i := range 5 {
@@ -318,7 +333,8 @@ func (w *proxiedAPI) limitsByUser() {
 	w.turnsAwayWhoIsNotLoggedIn()
 }
 
-// limitsByGroup checks that a group can be used in place of a limit. Clients see the policies of all its limits, and the state of the tightest.
+// limitsByGroup checks that a group can be used in place of a limit. Clients see the policies of
+// all its limits, and the state of the tightest.
 func (w *proxiedAPI) limitsByGroup() {
 	w.Helper()
 	for i, status := range []int{200, 200, 429} { // alice has already made one request
@@ -346,8 +362,8 @@ func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn() {
 	}
 }
 
-// failsOpen checks that requests are allowed while the node is down, as the files document, and that authentication still applies. Traefik cannot
-// fail open, and returns an error.
+// failsOpen checks that requests are allowed while the node is down, as the files document, and
+// that authentication still applies. Traefik cannot fail open, and returns an error.
 func (w *proxiedAPI) failsOpen() {
 	w.Helper()
 	w.stop()
@@ -369,7 +385,8 @@ func (w *proxiedAPI) failsOpen() {
 	w.turnsAwayWhoIsNotLoggedIn()
 }
 
-// The proxy guide assumes a node without a config. It must also work with the packaged config, so each limit must find its key in a request.
+// The proxy guide assumes a node without a config. It must also work with the packaged config, so
+// each limit must find its key in a request.
 func TestThePackagedConfigFitsTheProxyGuide(t *testing.T) {
 	c, warnings, err := config.Read(filepath.Join("package", "edge.yaml"))
 	if err != nil || len(warnings) > 0 {

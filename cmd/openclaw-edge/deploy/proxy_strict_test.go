@@ -21,7 +21,8 @@ func strictVariant(text string) string {
 	return strings.ReplaceAll(regexp.MustCompile(`(?m)^.*#default\n`).ReplaceAllString(text, ""), "#strict ", "")
 }
 
-// slowNode allows /allowed and denies /denied after slowDecision, and never responds to a check of any other path.
+// slowNode allows /allowed and denies /denied after slowDecision, and never responds to a check of
+// any other path.
 func slowNode(rw http.ResponseWriter, r *http.Request) {
 	path := r.Header.Get("X-Forwarded-Uri") + r.Header.Get("X-Original-URI")
 	if path == "/" { // the test is waiting for the proxy to start

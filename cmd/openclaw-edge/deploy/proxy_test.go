@@ -132,7 +132,8 @@ func (w *proxiedAPI) write(name, text string) {
 	}
 }
 
-// replace replaces old with now in the proxy's config file. It fails the test if the file does not contain old.
+// replace replaces old with now in the proxy's config file. It fails the test if the file does not
+// contain old.
 func (w *proxiedAPI) replace(old, now string) {
 	w.Helper()
 	text := w.read()
@@ -142,7 +143,8 @@ func (w *proxiedAPI) replace(old, now string) {
 	w.write(w.config, strings.ReplaceAll(text, old, now))
 }
 
-// with restarts the proxy with the shipped configuration, after applying the replacements in oldnew, which are pairs of old and new text.
+// with restarts the proxy with the shipped configuration, after applying the replacements in
+// oldnew, which are pairs of old and new text.
 func (w *proxiedAPI) with(oldnew ...string) {
 	w.stop()
 	w.write(w.config, strings.NewReplacer(oldnew...).Replace(w.shipped))

@@ -81,7 +81,8 @@ func (w *proxiedAPI) blamesNoVisitorForPlainHTTP(plain []string) {
 	}
 }
 
-// verifiesTheNode expects that 127.0.0.2 is over its limit, so a 429 shows that the proxy has trusted the node.
+// verifiesTheNode expects that 127.0.0.2 is over its limit, so a 429 shows that the proxy has
+// trusted the node.
 func (w *proxiedAPI) verifiesTheNode(secure []string, otherCA, node string) {
 	undecided, wrongName := 200, []string{" localhost", " other.example"}
 	if w.program == "traefik" { // it verifies the address, so reach the same node through one that its certificate lacks
@@ -106,7 +107,8 @@ func (w *proxiedAPI) combinesTLSWithOtherMarkers(secure []string, node string) {
 	}
 }
 
-// forward passes the connections to one address on to another, and returns the address that it listens on.
+// forward passes the connections to one address on to another, and returns the address that it
+// listens on.
 func forward(t *testing.T, address, to string) string {
 	l, err := net.Listen("tcp", address)
 	if err != nil {

@@ -48,8 +48,9 @@ listen public
 	"traefik": "http:\n  routers: {api: {rule: PathPrefix(`/`), service: api}}\n  services: {api: {loadBalancer: {servers: [url: 'http://127.0.0.1:3000']}}}\n",
 }
 
-// With its shipped config, each proxy must handle traffic just as it does without rate limiting. The test covers each rate limit check that the config
-// offers, and failing open while the node is down.
+// With its shipped config, each proxy must handle traffic just as it does without rate limiting.
+// The test covers each rate limit check that the config offers, and failing open while the node is
+// down.
 func TestShippedFilesBreakNoTraffic(t *testing.T) {
 	tier.Integration(t)
 	basic := proxied[0]
@@ -153,7 +154,8 @@ func (w *traffic) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// compare runs the proxy with its shipped config, edited by the pairs in oldnew, and checks that each kind of request has the outcome in want.
+// compare runs the proxy with its shipped config, edited by the pairs in oldnew, and checks that
+// each kind of request has the outcome in want.
 func (w *traffic) compare(variant string, want map[string]string, oldnew ...string) {
 	w.spoofed.Store(false)
 	got := w.send(strings.NewReplacer(append(oldnew, longTimeouts...)...).Replace(w.shipped))
@@ -183,8 +185,9 @@ func (w *traffic) send(config string) map[string]string {
 		outcomes[version+" GET"] = w.exchange(transport, "GET /", nil, readAll)
 		outcomes[version+" upload"] = w.exchange(transport, "POST /", bytes.NewReader(upload), readAll)
 		outcomes[version+" body of unknown length"] = w.exchange(transport, "POST /", io.MultiReader(bytes.NewReader(upload)), readAll)
-		// This body has no Content-Length. With one, a proxy written in Go sometimes cuts off a streamed response, even without a rate limit:
-		// it closes the request body while its transport still looks for the end (golang.org/issue/40747).
+		// This body has no Content-Length. With one, a proxy written in Go sometimes cuts off a
+		// streamed response, even without a rate limit: it closes the request body while its
+		// transport still looks for the end (golang.org/issue/40747).
 		outcomes[version+" server-sent events"] = w.exchange(transport, "POST /events", io.MultiReader(strings.NewReader("{}")), w.readEvents)
 		if protocols.HTTP1() {
 			outcomes[version+" upload after 100 Continue"] = w.exchange(transport, "PUT /", bytes.NewReader(upload), readAll, "Expect", "100-continue")
@@ -211,7 +214,8 @@ func (w *traffic) restart(config string, http2 bool) {
 	w.start()
 }
 
-// exchange sends a request, and returns the status of the response together with the text that the callback named use returns for the response body.
+// exchange sends a request, and returns the status of the response together with the text that the
+// callback named use returns for the response body.
 func (w *traffic) exchange(via http.RoundTripper, line string, body io.Reader, use func(io.Reader) (string, error), headers ...string) string {
 	ctx, cancel := context.WithTimeout(w.Context(), patience)
 	defer cancel()
@@ -241,7 +245,8 @@ func readAll(body io.Reader) (string, error) {
 	return string(text), err
 }
 
-// readEvents reads a stream of events. The API sends the second event only after the first has been read, so a proxy that buffers fails.
+// readEvents reads a stream of events. The API sends the second event only after the first has been
+// read, so a proxy that buffers fails.
 func (w *traffic) readEvents(body io.Reader) (string, error) {
 	in := bufio.NewReader(body)
 	first, err := in.ReadString('\n')

@@ -21,7 +21,8 @@ var standbyQuotas = []string{"ordinary", "strict"}
 
 const standbyEstimate = 500
 
-// balance is what each quota of a customer should show, and the votes on the subject with the customer's name. used excludes reserved.
+// balance is what each quota of a customer should show, and the votes on the subject with the
+// customer's name. used excludes reserved.
 type balance struct{ used, reserved, toppedUp, votes float64 }
 
 // ledgerClient is an application that sends each request for both quotas, and keeps its own accounts.
@@ -186,7 +187,8 @@ func startEventCounter(t *testing.T) *eventCounter {
 	return e
 }
 
-// wantNext waits until each quota has sent one more event for a customer, and no unexpected event has arrived.
+// wantNext waits until each quota has sent one more event for a customer, and no unexpected event
+// has arrived.
 func (e *eventCounter) wantNext(t *testing.T, eventType, org string) {
 	t.Helper()
 	for _, quota := range standbyQuotas {

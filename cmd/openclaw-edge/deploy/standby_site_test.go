@@ -174,7 +174,8 @@ func (s *standbySite) reload(commands string) {
 	s.awaitLog("Former worker", func() { s.run(commands) })
 }
 
-// setWebhook replaces the webhook section in the config files of a cluster. Running nodes notice the change.
+// setWebhook replaces the webhook section in the config files of a cluster. Running nodes notice
+// the change.
 func (s *standbySite) setWebhook(c edgeCluster, section string) {
 	for _, n := range c {
 		rest, _, _ := strings.Cut(n.Config, "webhook:")

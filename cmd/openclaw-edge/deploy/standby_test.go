@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// TestTheStandbyGuide follows the guide through a failover and a failback. TestFailbackAfterALongOutage covers longer outages, in virtual time.
+// TestTheStandbyGuide follows the guide through a failover and a failback.
+// TestFailbackAfterALongOutage covers longer outages, in virtual time.
 func TestTheStandbyGuide(t *testing.T) {
 	tier.Full(t)
 	s := startStandbySite(t)

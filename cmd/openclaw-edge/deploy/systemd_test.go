@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A virtual machine with a real systemd installs the deb that release.sh builds. testdata/systemd/guest.sh has the steps.
+// A virtual machine with a real systemd installs the deb that release.sh builds.
+// testdata/systemd/guest.sh has the steps.
 func TestTheDebUnderSystemd(t *testing.T) {
 	if !seeds.Long() {
 		t.Skip("it boots a virtual machine; set OPENCLAW_LONG=1")

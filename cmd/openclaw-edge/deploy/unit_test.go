@@ -26,7 +26,8 @@ func deployed(t *testing.T, name string) string {
 	return string(b)
 }
 
-// The systemd unit limits the node's memory, so that other services on the machine survive a flood of keys.
+// The systemd unit limits the node's memory, so that other services on the machine survive a flood
+// of keys.
 func TestTheUnitLeavesMemoryToTheAPI(t *testing.T) {
 	text := deployed(t, "openclaw-edge.service")
 	if !regexp.MustCompile(`(?m)^MemoryMax=[1-9]\d*[%MG]$`).MatchString(text) {
@@ -37,8 +38,8 @@ func TestTheUnitLeavesMemoryToTheAPI(t *testing.T) {
 	}
 }
 
-// The alerts on old snapshots and on restarts need the start time of the node. The node reads it from /proc, parts of which the systemd unit may
-// hide, so this test mounts /proc as systemd would.
+// The alerts on old snapshots and on restarts need the start time of the node. The node reads it
+// from /proc, parts of which the systemd unit may hide, so this test mounts /proc as systemd would.
 func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	tier.Integration(t)
 	if os.Getuid() != 0 {
@@ -75,7 +76,8 @@ func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	}
 }
 
-// The first ExecReload command decides whether the node gets SIGHUP. TestTheDebUnderSystemd runs it under systemd.
+// The first ExecReload command decides whether the node gets SIGHUP. TestTheDebUnderSystemd runs it
+// under systemd.
 func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 	tier.Integration(t)
 	_, command, _ := strings.Cut(deployed(t, "openclaw-edge.service"), "\nExecReload=")

@@ -22,7 +22,8 @@ limits:
   - {name: tokens, key: org, capacity: 10000, refill_rate: 1/d, counts: tokens}
 `
 
-// partition has the addresses of nodes in each state. The ready node has its own cluster, which blocks nobody, so a verdict shows who has decided.
+// partition has the addresses of nodes in each state. The ready node has its own cluster, which
+// blocks nobody, so a verdict shows who has decided.
 type partition struct {
 	cutOff, ready, loading string
 	hung                   [2]string // the peers of cutOff

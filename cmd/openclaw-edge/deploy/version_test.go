@@ -8,8 +8,9 @@ import (
 
 func TestBuildVersionIncludesTheCommit(t *testing.T) {
 	tier.Tool(t, "git")
-	// The script creates a Git repository, runs the shell commands $1 in it, and prints what version.sh returns for the argument $2. In both $2 and
-	// the output, the word HEAD stands for the commit hash.
+	// The script creates a Git repository, runs the shell commands $1 in it, and prints what
+	// version.sh returns for the argument $2. In both $2 and the output, the word HEAD stands for
+	// the commit hash.
 	const script = `
 unset COMMIT "${!GIT_@}"
 export GIT_CONFIG_GLOBAL=/dev/null

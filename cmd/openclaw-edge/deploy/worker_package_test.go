@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// TestJavaScriptPackage runs the tests of the npm package that need real nodes: its middleware, and the examples of the manual.
+// TestJavaScriptPackage runs the tests of the npm package that need real nodes: its middleware, and
+// the examples of the manual.
 func TestJavaScriptPackage(t *testing.T) {
 	tier.Integration(t)
 	dir := filepath.Join(root, "node/client/js")

@@ -24,7 +24,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// TestWorker runs the module for Cloudflare Workers in Cloudflare's own runtime, with two real nodes. The last subtests kill the nodes.
+// TestWorker runs the module for Cloudflare Workers in Cloudflare's own runtime, with two real
+// nodes. The last subtests kill the nodes.
 func TestWorker(t *testing.T) {
 	w := startWorker(t)
 	for _, story := range []struct {
@@ -53,7 +54,8 @@ func TestWorker(t *testing.T) {
 	}
 }
 
-// example checks that each API key gets three requests, that the nodes see only its hash, and that the API receives the request unchanged.
+// example checks that each API key gets three requests, that the nodes see only its hash, and that
+// the API receives the request unchanged.
 func (w *worker) example(t *testing.T) {
 	for i, want := range []int{200, 200, 200, 429} {
 		r := w.through(t, "s3cret")
@@ -72,7 +74,8 @@ func (w *worker) example(t *testing.T) {
 	}
 }
 
-// group checks a group that allows two requests per user and three per organization. A user name that is too long for a URL must work too.
+// group checks a group that allows two requests per user and three per organization. A user name
+// that is too long for a URL must work too.
 func (w *worker) group(t *testing.T) {
 	long := strings.Repeat("%", 50_000)
 	for i, c := range []struct {
@@ -88,8 +91,8 @@ func (w *worker) group(t *testing.T) {
 	}
 }
 
-// remembers checks that denials are cached: 1,000 denied requests within 10 s cause one call to the node. A client that was denied a high cost can
-// still be allowed a lower one.
+// remembers checks that denials are cached: 1,000 denied requests within 10 s cause one call to the
+// node. A client that was denied a high cost can still be allowed a lower one.
 func (w *worker) remembers(t *testing.T) {
 	config := w.config("per-user")
 	w.take(t, config, "abuser", 1000).is(t, 200, "node")
@@ -115,7 +118,8 @@ func (w *worker) remembers(t *testing.T) {
 	w.take(t, config, "hasty", 1).is(t, 200, "node")
 }
 
-// countsDown checks that the legacy_headers fields are passed on, and that X-RateLimit-Reset counts down in a cached denial.
+// countsDown checks that the legacy_headers fields are passed on, and that X-RateLimit-Reset counts
+// down in a cached denial.
 func (w *worker) countsDown(t *testing.T) {
 	reset := func(status int, source string) int {
 		r := w.take(t, w.config("per-api-key"), "old-fashioned", 3)
@@ -136,7 +140,8 @@ func (w *worker) countsDown(t *testing.T) {
 	}
 }
 
-// refusedForGood checks that a permanent denial does not tell the client to retry, whether it comes from the node or from the cache.
+// refusedForGood checks that a permanent denial does not tell the client to retry, whether it comes
+// from the node or from the cache.
 func (w *worker) refusedForGood(t *testing.T) {
 	config := w.config("once", "nodes", []string{w.api.URL})
 	for _, source := range []string{"node", "memory"} {
@@ -148,8 +153,9 @@ func (w *worker) refusedForGood(t *testing.T) {
 	}
 }
 
-// forgets checks that the denial cache keeps the last 10,000 of 20,000 denied keys. The test tolerates a few allowed keys, because the first keys get
-// buckets of their own. All later keys share the overflow bucket, and are denied.
+// forgets checks that the denial cache keeps the last 10,000 of 20,000 denied keys. The test
+// tolerates a few allowed keys, because the first keys get buckets of their own. All later keys
+// share the overflow bucket, and are denied.
 func (w *worker) forgets(t *testing.T) {
 	config := w.config("empty")
 	w.take(t, config, "first", 1).is(t, 200, "node")
@@ -167,8 +173,8 @@ func (w *worker) forgets(t *testing.T) {
 	takes(8_000, "node")
 }
 
-// strangeKeys checks that unusual keys neither bypass a limit nor cause an error in the Worker. Each must map to the same bucket as it does for
-// proxies and Go servers.
+// strangeKeys checks that unusual keys neither bypass a limit nor cause an error in the Worker.
+// Each must map to the same bucket as it does for proxies and Go servers.
 func (w *worker) strangeKeys(t *testing.T) {
 	for _, e := range nodetest.Examples(t, filepath.Join(root, "node/api/testdata/keys.json")) {
 		if len(e.Values) == 1 {
@@ -180,7 +186,8 @@ func (w *worker) strangeKeys(t *testing.T) {
 	}
 }
 
-// wrongToken checks that a wrong API token is an error even with onFailure "open". Otherwise all requests would silently be allowed.
+// wrongToken checks that a wrong API token is an error even with onFailure "open". Otherwise all
+// requests would silently be allowed.
 func (w *worker) wrongToken(t *testing.T) {
 	config := w.config("per-user", "token", "guessed", "onFailure", "open")
 	if r := w.take(t, config, "alice", 1); r.status != 500 || !strings.Contains(r.body, "OPENCLAW_API_TOKEN") {
@@ -188,8 +195,9 @@ func (w *worker) wrongToken(t *testing.T) {
 	}
 }
 
-// deniesProblems checks that a blocked customer and a cost above the capacity are denials. They must not throw an exception, which a Worker may catch
-// to fail open, or be passed to the fallback. The client does not learn why it is blocked.
+// deniesProblems checks that a blocked customer and a cost above the capacity are denials. They
+// must not throw an exception, which a Worker may catch to fail open, or be passed to the fallback.
+// The client does not learn why it is blocked.
 func (w *worker) deniesProblems(t *testing.T) {
 	denies := func(config map[string]any, options map[string]any) {
 		t.Helper()
@@ -216,7 +224,8 @@ func (w *worker) deniesProblems(t *testing.T) {
 	}
 }
 
-// denialProblems are error responses that count as denials. Some have a reason, and others only a detail, as older nodes send them.
+// denialProblems are error responses that count as denials. Some have a reason, and others only a
+// detail, as older nodes send them.
 var denialProblems = []struct {
 	status int
 	fields string
@@ -246,7 +255,8 @@ func (w *worker) streamEnds(t *testing.T) {
 	w.settled(t, "reader", 5, 5)
 }
 
-// streamIsLeft checks that the reservation is settled when a client abandons a stream, and that the API sees the disconnect and can stop.
+// streamIsLeft checks that the reservation is settled when a client abandons a stream, and that the
+// API sees the disconnect and can stop.
 func (w *worker) streamIsLeft(t *testing.T) {
 	resp := w.stream(t, "leaver", "/endless")
 	if _, err := io.ReadFull(resp.Body, make([]byte, 20)); err != nil {
@@ -261,7 +271,8 @@ func (w *worker) streamIsLeft(t *testing.T) {
 	}
 }
 
-// amounts checks reservations with named amounts. A stream of 20 bytes counts as 5 tokens, whose price is rounded up.
+// amounts checks reservations with named amounts. A stream of 20 bytes counts as 5 tokens, whose
+// price is rounded up.
 func (w *worker) amounts(t *testing.T) {
 	config := w.config("llm")
 	estimate := map[string]any{
@@ -305,7 +316,8 @@ func (w *worker) uses(t *testing.T, org string, want map[string]float64) {
 	}
 }
 
-// remembersAmounts checks that a cached denial for the money limit does not deny a cheaper call with the same number of tokens.
+// remembersAmounts checks that a cached denial for the money limit does not deny a cheaper call
+// with the same number of tokens.
 func (w *worker) remembersAmounts(t *testing.T) {
 	for _, c := range []struct {
 		tokens, money, status int
@@ -316,7 +328,8 @@ func (w *worker) remembersAmounts(t *testing.T) {
 	}
 }
 
-// html checks that an HTML page in place of a node's response counts as a failure, and that its address is then tried only every two seconds.
+// html checks that an HTML page in place of a node's response counts as a failure, and that its
+// address is then tried only every two seconds.
 func (w *worker) html(t *testing.T) {
 	config := w.config("per-user", "nodes", []string{w.api.URL, "http://" + w.nodes[1].HTTP})
 	began := time.Now()
@@ -335,7 +348,8 @@ func (w *worker) html(t *testing.T) {
 	}
 }
 
-// hangs checks that only the first request waits for a node that hangs, and that the node is used again once it has recovered.
+// hangs checks that only the first request waits for a node that hangs, and that the node is used
+// again once it has recovered.
 func (w *worker) hangs(t *testing.T) {
 	const timeout, share = 8 * time.Second, 4 * time.Second // each of the two nodes gets half of the timeout
 	var attempts atomic.Int64
@@ -376,8 +390,8 @@ func (w *worker) killed(t *testing.T) {
 	}
 }
 
-// allKilled checks that the fallback, Cloudflare's own limiter with a limit of three, decides while all nodes are down. Without a fallback, onFailure
-// decides.
+// allKilled checks that the fallback, Cloudflare's own limiter with a limit of three, decides while
+// all nodes are down. Without a fallback, onFailure decides.
 func (w *worker) allKilled(t *testing.T) {
 	w.nodes[1].Kill()
 	for _, want := range []int{200, 200, 200, 429} {
@@ -394,8 +408,8 @@ func (r reply) is(t *testing.T, status int, source string) {
 	}
 }
 
-// settled waits until the second node, which the Worker did not call, has the settlement of an 800-token reservation. The usage must be between the
-// parameters least and most.
+// settled waits until the second node, which the Worker did not call, has the settlement of an
+// 800-token reservation. The usage must be between the parameters least and most.
 func (w *worker) settled(t *testing.T, key string, least, most float64) {
 	t.Helper()
 	var taken, credited float64
@@ -407,7 +421,8 @@ func (w *worker) settled(t *testing.T, key string, least, most float64) {
 	}
 }
 
-// The example in the manual equals the shipped file. The module stays small, and its type declarations are correct.
+// The example in the manual equals the shipped file. The module stays small, and its type
+// declarations are correct.
 func TestWorkerIsAsShipped(t *testing.T) {
 	if example, _, _ := workersOfTheDocument(t); example != deployed(t, "worker/example.js") {
 		t.Error("the document has another worker/example.js")

@@ -9,8 +9,8 @@ import (
 
 const today = 1_800_000_000 * time.Second
 
-// busyLog returns a log in which each writer has some takes of one token in each cell, and the time of the last take. A log with all 33 cells has been
-// in use for two windows.
+// busyLog returns a log in which each writer has some takes of one token in each cell, and the time
+// of the last take. A log with all 33 cells has been in use for two windows.
 func busyLog(cells, writers, takes int) (l *Log, now time.Duration) {
 	l = new(Log)
 	step := minute.step()
@@ -47,7 +47,8 @@ func heapPerLog(n, cells, writers, takes int) float64 {
 	return (heap() - before) / float64(n)
 }
 
-// BenchmarkMemory reports the heap for a log in each of whose cells several nodes have takes. Run it with -benchtime 1x.
+// BenchmarkMemory reports the heap for a log in each of whose cells several nodes have takes. Run
+// it with -benchtime 1x.
 func BenchmarkMemory(b *testing.B) {
 	for _, nodes := range []int{1, 3, 5} {
 		for _, cells := range []int{1, 5, 16, 33} {

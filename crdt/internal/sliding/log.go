@@ -1,9 +1,12 @@
-// Package sliding counts the tokens that were taken in a sliding window. It has no clock or lock: callers pass the time, counted from any fixed start.
+// Package sliding counts the tokens that were taken in a sliding window. It has no clock or lock:
+// callers pass the time, counted from any fixed start.
 //
-// A Log divides time into steps of about a 32nd of the window. A step with takes has a cell, which counts until one window after its last take.
-// So a token counts for at least one window, and for at most 33/32 of one.
+// A Log divides time into steps of about a 32nd of the window. A step with takes has a cell, which
+// counts until one window after its last take. So a token counts for at least one window, and for
+// at most 33/32 of one.
 //
-// A Log is a CRDT. Every field of a cell changes in one direction only, and Join takes the furthest value of each.
+// A Log is a CRDT. Every field of a cell changes in one direction only, and Join takes the furthest
+// value of each.
 package sliding
 
 import (
@@ -16,8 +19,8 @@ import (
 
 // Log is the recent usage of one key. The zero value is empty. Methods that only read also accept nil.
 //
-// Takes and gossip mostly change the newest cells, so only those are kept as structs, and the others are packed. Only TakenBy does not pack its
-// result, which is short-lived.
+// Takes and gossip mostly change the newest cells, so only those are kept as structs, and the
+// others are packed. Only TakenBy does not pack its result, which is short-lived.
 type Log struct {
 	cells []cell  // the newest cells, in ascending order of start; empty only if the log is
 	older *packed // the cells before them; nil if there are none
@@ -32,7 +35,8 @@ type cell struct {
 	net     int64         // tokens taken minus tokens refunded, summed over all shares
 	shares  []share       // in ascending order of writer
 
-	// sent is when gossip collected this node's last take in the cell, by gossip's own clock. It is local to the node, and is 0 without such a take.
+	// sent is when gossip collected this node's last take in the cell, by gossip's own clock. It is
+	// local to the node, and is 0 without such a take.
 	sent time.Duration
 }
 
@@ -51,14 +55,16 @@ type share struct {
 	taken, refunded int64
 }
 
-// maxShare is the amount above which a writer starts a new cell, so that repeated takes and refunds cannot overflow a share.
+// maxShare is the amount above which a writer starts a new cell, so that repeated takes and refunds
+// cannot overflow a share.
 const maxShare = 1 << 55
 
 func (w Writer) compare(o Writer) int {
 	return cmp.Or(cmp.Compare(w.Run, o.Run), cmp.Compare(w.Serial, o.Serial))
 }
 
-// count returns what the cell contributes to the window. It is never negative, so a duplicate refund cannot pay for other cells.
+// count returns what the cell contributes to the window. It is never negative, so a duplicate
+// refund cannot pay for other cells.
 func (c *cell) count() int64 { return max(0, c.net-c.cleared) }
 
 // shareOf returns a writer's share, and adds it if it is missing.
@@ -112,8 +118,9 @@ func (l *Log) Last() time.Duration {
 	return l.cells[len(l.cells)-1].last
 }
 
-// bounds returns which cells count at the time now. A cell whose last take is not after cutoff has left the window. A cell that starts after horizon is
-// more than a window in the future, so it is from a wrong clock, and would otherwise deny the key until that time has come.
+// bounds returns which cells count at the time now. A cell whose last take is not after cutoff has
+// left the window. A cell that starts after horizon is more than a window in the future, so it is
+// from a wrong clock, and would otherwise deny the key until that time has come.
 func (w Window) bounds(now time.Duration) (cutoff, horizon time.Duration) {
 	return now - w.lifetime(), now + time.Duration(w)
 }
@@ -129,7 +136,8 @@ func (l *Log) isCurrent(cutoff, horizon time.Duration) bool {
 	return l.cells[0].last > cutoff
 }
 
-// live returns the index range of l.cells that counts. Cells leave the window in order, so none does while a packed cell counts.
+// live returns the index range of l.cells that counts. Cells leave the window in order, so none
+// does while a packed cell counts.
 func (l *Log) live(cutoff, horizon time.Duration, packedCounts bool) (from, to int) {
 	to = len(l.cells)
 	for to > 0 && l.cells[to-1].start > horizon {
@@ -157,7 +165,8 @@ func (l *Log) Used(w Window, now time.Duration) int64 {
 	return used + sumOf(l.cells[from:to])
 }
 
-// Wait returns how long it takes from now until Used is at most the given amount, which must not be negative.
+// Wait returns how long it takes from now until Used is at most the given amount, which must not be
+// negative.
 func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration) {
 	cutoff, horizon := w.bounds(now)
 	used := l.Total()
@@ -185,7 +194,8 @@ func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration)
 	return wait
 }
 
-// UntilEmpty returns how long it takes from now until Used is 0. Unlike Wait, it does not have to add up the cells.
+// UntilEmpty returns how long it takes from now until Used is 0. Unlike Wait, it does not have to
+// add up the cells.
 func (l *Log) UntilEmpty(w Window, now time.Duration) (wait time.Duration) {
 	if l == nil {
 		return 0
@@ -233,7 +243,8 @@ func (l *Log) expire(cutoff, horizon time.Duration) {
 
 // Add records a take. It allocates only for a new cell or a new writer.
 func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
-	// If a peer's clock is ahead, the newest cell can start after now. The take goes into that cell, so the cells stay in order.
+	// If a peer's clock is ahead, the newest cell can start after now. The take goes into that
+	// cell, so the cells stay in order.
 	if l.IsEmpty() || now >= l.newest().start+w.step() {
 		l.startCell(now-now%w.step(), now, now)
 	}
@@ -260,7 +271,8 @@ func (l *Log) splitStep(now time.Duration) *cell {
 
 func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
 
-// Undo removes the last Add, of n tokens, before any peer has seen it. The parameter before is what Last returned before that Add.
+// Undo removes the last Add, of n tokens, before any peer has seen it. The parameter before is what
+// Last returned before that Add.
 func (l *Log) Undo(by Writer, n int64, before time.Duration) {
 	c := l.newest()
 	c.raise(c.shareOf(by), -n, 0)
@@ -274,7 +286,8 @@ func (l *Log) Undo(by Writer, n int64, before time.Duration) {
 	}
 }
 
-// Reset clears all usage that the log has, and reports whether there was any. Simultaneous resets on several nodes count once.
+// Reset clears all usage that the log has, and reports whether there was any. Simultaneous resets
+// on several nodes count once.
 func (l *Log) Reset() bool {
 	if l.Total() == 0 {
 		return false

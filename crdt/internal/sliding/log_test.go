@@ -13,7 +13,8 @@ const minute = Window(time.Minute)
 
 var a, b = Writer{1, 1}, Writer{2, 7}
 
-// replicas returns logs that have taken, refunded, reset and merged at random. Their clocks differ, and so do their windows, as after an edit.
+// replicas returns logs that have taken, refunded, reset and merged at random. Their clocks differ,
+// and so do their windows, as after an edit.
 func replicas(random *rand.Rand) (logs [3]*Log) {
 	for i := range logs {
 		logs[i] = new(Log)
@@ -100,7 +101,8 @@ func TestAWritersOwnTakesUpdateAPeer(t *testing.T) {
 	}
 }
 
-// Gossip collects takes at random moments and loses some updates, while the time of day jumps in both directions.
+// Gossip collects takes at random moments and loses some updates, while the time of day jumps in
+// both directions.
 func TestRecentCellsUpdateAPeerWhateverTheClockDoes(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -8,8 +8,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Join merges o into l. It is commutative, associative and idempotent. learned reports whether l has changed, and the result lacks reports whether l
-// has something that o does not. o may be nil.
+// Join merges o into l. It is commutative, associative and idempotent. learned reports whether l
+// has changed, and the result lacks reports whether l has something that o does not. o may be nil.
 func (l *Log) Join(o *Log) (learned, lacks bool) {
 	if o.IsEmpty() {
 		return false, !l.IsEmpty()
@@ -42,7 +42,8 @@ func (l *Log) Join(o *Log) (learned, lacks bool) {
 	return learned, lacks || len(l.cells)+l.older.len() > len(o.cells)
 }
 
-// joinUnpacked is Join for cells that may belong among the packed ones. Its result lacks concerns only those cells.
+// joinUnpacked is Join for cells that may belong among the packed ones. Its result lacks concerns
+// only those cells.
 func (l *Log) joinUnpacked(cells []cell) (learned, lacks bool) {
 	var before packed
 	if l.older != nil {
@@ -118,8 +119,9 @@ func (l *Log) MarkSent(at time.Duration) {
 	}
 }
 
-// TakenBy returns a log with only the takes of one process, in the cells whose last take was not collected before since. After a take, that is all that
-// a peer needs to join. If since is several cells ago, the log may have earlier takes too: see sentTimes.
+// TakenBy returns a log with only the takes of one process, in the cells whose last take was not
+// collected before since. After a take, that is all that a peer needs to join. If since is several
+// cells ago, the log may have earlier takes too: see sentTimes.
 func (l *Log) TakenBy(run uint64, since time.Duration) *Log {
 	if l.older != nil {
 		if from, found := l.older.sent.firstSince(since); found {

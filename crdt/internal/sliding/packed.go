@@ -7,14 +7,16 @@ import (
 	"time"
 )
 
-// packed holds consecutive cells in about 15 bytes each. The format is local to the process. Each cell is one record:
+// packed holds consecutive cells in about 15 bytes each. The format is local to the process. Each
+// cell is one record:
 //
 //	record   head, [gap], [first − start], [last − first], [cleared], shares, 0
 //	head     one byte: min(gap, longGap) << 3, and a bit for each of the three fields after gap that is present
 //	gap      (start − the previous start) / unit; present if it is at least longGap
 //	share    (1 + index of the writer) << 2 with a bit for each field that is present, [taken], [refunded]
 //
-// Numbers are unsigned varints, and a field that is 0 is left out. So only the end of a record is a zero byte, and records can be read from either end.
+// Numbers are unsigned varints, and a field that is 0 is left out. So only the end of a record is a
+// zero byte, and records can be read from either end.
 type packed struct {
 	oldest  summary       // the first record, which is all that a take or a denial usually needs
 	total   int64         // the sum of the counts
@@ -28,7 +30,8 @@ type packed struct {
 
 const longGap = 31
 
-// summary is what the window needs to know of a packed cell. The zero value means that there is no such cell.
+// summary is what the window needs to know of a packed cell. The zero value means that there is no
+// such cell.
 type summary struct {
 	start, last time.Duration
 	count       int64
@@ -128,7 +131,8 @@ func (p *packed) field(at int, present int64) (value int64, next int) {
 	return value, at
 }
 
-// read decodes the record at an offset into c, with times that count from the cell's start. It adds the shares only if withShares is true.
+// read decodes the record at an offset into c, with times that count from the cell's start. It adds
+// the shares only if withShares is true.
 func (p *packed) read(at int, c *cell, withShares bool) (gap time.Duration, end int) {
 	head := int64(p.records[at])
 	units, at := head>>3, at+1
@@ -179,7 +183,8 @@ func (p *packed) after(s summary) summary {
 	return summary{s.start + gap, s.start + gap + c.last, c.count(), end}
 }
 
-// skip returns the first cell whose last take is after cutoff, the sum of the cells from there on, and the offset of its record. p may be nil.
+// skip returns the first cell whose last take is after cutoff, the sum of the cells from there on,
+// and the offset of its record. p may be nil.
 func (p *packed) skip(cutoff time.Duration) (s summary, sum int64, at int) {
 	if p == nil {
 		return s, 0, 0

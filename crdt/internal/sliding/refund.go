@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The caller must have called Expire first.
+// RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The
+// caller must have called Expire first.
 func (l *Log) RefundNewest(by Writer, n int64) (refunded int64) {
 	u := l
 	if l.older != nil && n > sumOf(l.cells) {
@@ -25,7 +26,8 @@ type Take struct {
 	Tokens int64
 }
 
-// maxError is the largest error in a take's reported time for which a refund still finds the take's cell.
+// maxError is the largest error in a take's reported time for which a refund still finds the take's
+// cell.
 const maxError = time.Second
 
 // HasLeft reports whether the take is too old to count at the time now.
@@ -42,7 +44,8 @@ func (l *Log) Has(w Window, at time.Duration) bool {
 	return slices.ContainsFunc(l.cells, func(c cell) bool { return c.distance(at) <= w.margin() })
 }
 
-// Refund gives back the tokens of one take, and returns how many. It returns 0 if the take has left the window.
+// Refund gives back the tokens of one take, and returns how many. It returns 0 if the take has left
+// the window.
 func (l *Log) Refund(w Window, now time.Duration, by Writer, t Take) (refunded int64) {
 	u := l.unpack(l.firstNear(t.At))
 	defer l.repack(u)
@@ -53,7 +56,8 @@ func (l *Log) Refund(w Window, now time.Duration, by Writer, t Take) (refunded i
 	return refunded
 }
 
-// Recharge reverses a Refund that was made twice. The tokens count in their old cell again, and do not extend its life.
+// Recharge reverses a Refund that was made twice. The tokens count in their old cell again, and do
+// not extend its life.
 func (l *Log) Recharge(w Window, now time.Duration, by Writer, t Take) {
 	u := l.unpack(l.firstNear(t.At))
 	defer l.repack(u)
@@ -67,8 +71,9 @@ func (l *Log) RechargeNewest(by Writer, n int64) {
 	recharge(u.cells, by, n)
 }
 
-// recharge adds n tokens to those of the cells that have had refunds. It first fills the cells that are below zero, where the duplicate had no effect.
-// The rest goes to the newest of them, so that no token leaves the window too early.
+// recharge adds n tokens to those of the cells that have had refunds. It first fills the cells that
+// are below zero, where the duplicate had no effect. The rest goes to the newest of them, so that
+// no token leaves the window too early.
 func recharge(cells []cell, by Writer, n int64) {
 	var newest *cell
 	for i := range cells {
@@ -87,8 +92,9 @@ func recharge(cells []cell, by Writer, n int64) {
 	}
 }
 
-// Omit removes a take from a backup's log, as if it had never been made. A refund would count twice in a cluster that has already made it, whereas
-// Join ignores lower values. The take's time must be exact, because the window is not known.
+// Omit removes a take from a backup's log, as if it had never been made. A refund would count twice
+// in a cluster that has already made it, whereas Join ignores lower values. The take's time must be
+// exact, because the window is not known.
 func (l *Log) Omit(t Take) {
 	if l.IsEmpty() {
 		return
@@ -129,13 +135,14 @@ func (l *Log) firstNear(at time.Duration) time.Duration {
 	return math.MaxInt64
 }
 
-// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most w.margin() further away.
-// The oldest comes first. Refunding an older cell by mistake only keeps tokens counted for longer, whereas a newer one would free them too early.
-// Cells that follow without a gap are included too: if the refund of a later take has emptied this take's cell by mistake, the tokens that are left to
-// refund are in those cells.
+// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and
+// those that are at most w.margin() further away. The oldest comes first. Refunding an older cell
+// by mistake only keeps tokens counted for longer, whereas a newer one would free them too early.
+// Cells that follow without a gap are included too: if the refund of a later take has emptied this
+// take's cell by mistake, the tokens that are left to refund are in those cells.
 //
-// It returns none if no cell is within maxError, or if the start of the window is nearer than any cell: then the take's cell may have expired.
-// The log must be unpacked from firstNear on.
+// It returns none if no cell is within maxError, or if the start of the window is nearer than any
+// cell: then the take's cell may have expired. The log must be unpacked from firstNear on.
 func (l *Log) cellsNear(w Window, now, at time.Duration) []cell {
 	bound := min(maxError, at-(now-time.Duration(w)))
 	nearest := bound

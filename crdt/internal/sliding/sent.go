@@ -2,9 +2,10 @@ package sliding
 
 import "time"
 
-// sentTimes replaces cell.sent for packed cells. It has the three latest values, each for a run of consecutive cells, and the earliest run
-// includes all cells before it. So a cell may seem to have been sent later than it was, but never earlier: a peer that is so far behind gets all of
-// this node's takes.
+// sentTimes replaces cell.sent for packed cells. It has the three latest values, each for a run of
+// consecutive cells, and the earliest run includes all cells before it. So a cell may seem to have
+// been sent later than it was, but never earlier: a peer that is so far behind gets all of this
+// node's takes.
 type sentTimes [3]struct {
 	upTo time.Duration // the start of the run's last cell
 	at   time.Duration // 0 for unused runs, which come first
@@ -49,7 +50,8 @@ func (t *sentTimes) collect(at time.Duration) {
 	}
 }
 
-// firstSince reports whether a cell may have been sent at since or later, and returns a time before which no such cell starts.
+// firstSince reports whether a cell may have been sent at since or later, and returns a time before
+// which no such cell starts.
 func (t *sentTimes) firstSince(since time.Duration) (from time.Duration, found bool) {
 	from = allCells
 	for _, run := range t {

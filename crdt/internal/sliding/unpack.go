@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// unpackedCells is how many of a log's newest cells are not packed. A peer's update often arrives after the next cell has started.
+// unpackedCells is how many of a log's newest cells are not packed. A peer's update often arrives
+// after the next cell has started.
 const unpackedCells = 2
 
 // usualWriters is the most shares of a cell for which unpack makes room in advance.
@@ -22,7 +23,8 @@ func (c *cell) set(o *cell) {
 	c.shares = shares
 }
 
-// unpack returns a temporary log with the packed cells that start at from or later, followed by l.cells. l is invalid until repack.
+// unpack returns a temporary log with the packed cells that start at from or later, followed by
+// l.cells. l is invalid until repack.
 func (l *Log) unpack(from time.Duration) *Log {
 	count, writers := len(l.cells), 1
 	if p := l.older; p.len() > 0 && p.newest >= from {
@@ -44,7 +46,8 @@ func (l *Log) unpack(from time.Duration) *Log {
 	return &Log{cells: cells[first:]}
 }
 
-// mostFrom returns an upper bound on the number of cells that start at from or later. There must be one.
+// mostFrom returns an upper bound on the number of cells that start at from or later. There must be
+// one.
 func (p *packed) mostFrom(from time.Duration) int {
 	if from < 0 || p.unit == 0 {
 		return p.cells

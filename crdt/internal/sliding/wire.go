@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// An encoded Log is a sequence of tagged fields, in ascending order of tags. All numbers are unsigned varints, and times are in nanoseconds.
+// An encoded Log is a sequence of tagged fields, in ascending order of tags. All numbers are
+// unsigned varints, and times are in nanoseconds.
 //
 //	field    tag, length of the value, value
 //	tag 1    the writers, in ascending order: run, serial

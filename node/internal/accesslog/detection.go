@@ -49,7 +49,8 @@ func (s *Stream) Formats() (names []string) {
 	return names
 }
 
-// Warnings returns how the lines so far may have been misread. The texts contain nothing from the log, so their number is bounded.
+// Warnings returns how the lines so far may have been misread. The texts contain nothing from the
+// log, so their number is bounded.
 func (s *Stream) Warnings() (all []string) {
 	p := s.parser
 	if p.hasGuessed {

@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// envoyRecord is a line in the default text format of Envoy, or of Istio, which adds the fields in parentheses.
+// envoyRecord is a line in the default text format of Envoy, or of Istio, which adds the fields in
+// parentheses.
 //
 //	[TIME] "REQUEST" STATUS FLAGS (DETAILS DETAILS "FAILURE") RECEIVED SENT DURATION UPSTREAM-TIME
 //	"X-FORWARDED-FOR" "USER-AGENT" "REQUEST-ID" "AUTHORITY" "UPSTREAM" (CLUSTER LOCAL LOCAL PEER SERVER-NAME ROUTE)
 //
-// Envoy escapes nothing, so a client can imitate the separators. A line is rejected if that allows a second reading of its status or address.
+// Envoy escapes nothing, so a client can imitate the separators. A line is rejected if that allows
+// a second reading of its status or address.
 type envoyRecord struct {
 	times      timeParser
 	time, rest string // rest follows the quote that opens the request
@@ -21,7 +23,8 @@ type envoyRecord struct {
 
 const envoyQuoted = 5
 
-// set splits what follows the bracket that opens a line's time, and reports whether the line has this format.
+// set splits what follows the bracket that opens a line's time, and reports whether the line has
+// this format.
 func (e *envoyRecord) set(after string) (ok bool) {
 	e.time, e.rest, ok = strings.Cut(after, `] "`)
 	return ok && len(e.time) > len("2006-01-02T") && !strings.Contains(e.time, " ") && e.time[len("2006-01-02")] == 'T'
@@ -52,7 +55,8 @@ func (e *envoyRecord) request() (r request, err error) {
 	return r, nil
 }
 
-// setQuoted splits the end of a line, and returns the address. Envoy's format has no peer, but an edge proxy appends it to X-Forwarded-For.
+// setQuoted splits the end of a line, and returns the address. Envoy's format has no peer, but an
+// edge proxy appends it to X-Forwarded-For.
 func (e *envoyRecord) setQuoted(text string) (address string, err error) {
 	end, err := findOnly(text, func(rest string) bool { return istioPeer(rest) != "" })
 	switch {

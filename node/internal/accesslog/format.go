@@ -58,7 +58,8 @@ var (
 	confEscapes  = strings.NewReplacer(`\t`, "\t", `\"`, `"`, `\'`, `'`, `\\`, `\`)
 )
 
-// compileFormat accepts a format string, or the whole directive as it stands in nginx.conf. The values of fields name variables.
+// compileFormat accepts a format string, or the whole directive as it stands in nginx.conf. The
+// values of fields name variables.
 func compileFormat(text string, cfg *Config) (*format, error) {
 	if m := directive.FindStringSubmatch(text); m != nil && !strings.HasPrefix(text, `"`) {
 		if m[1] == "none" {
@@ -141,8 +142,8 @@ func nginxVariable(header string) string {
 	return "http_" + strings.ReplaceAll(strings.ToLower(header), "-", "_")
 }
 
-// formatRecord is a line in a format. A client can put the format's separators into a variable that is not quoted, so all readings of a line are
-// compared, and must agree on the vital variables.
+// formatRecord is a line in a format. A client can put the format's separators into a variable that
+// is not quoted, so all readings of a line are compared, and must agree on the vital variables.
 type formatRecord struct {
 	*format
 	times timeParser

@@ -18,7 +18,8 @@ var (
 	haproxyStamp   = time.Date(2030, 6, 1, 10, 0, 0, 0, time.UTC).Local().Format("[" + haproxyTime + "]")
 )
 
-// writers log one request of 192.0.2.1, with the status 404. The client controls the fields USER, QUERY, AGENT and HOPS.
+// writers log one request of 192.0.2.1, with the status 404. The client controls the fields USER,
+// QUERY, AGENT and HOPS.
 var writers = []struct {
 	format, line string
 	escape       func(string) string

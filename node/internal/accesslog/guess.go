@@ -13,8 +13,9 @@ import (
 // firstClientPort is where the ephemeral ports of Linux begin. Servers rarely listen there.
 const firstClientPort = 32768
 
-// startsWithServer guesses whether a line that begins with an address, the word next and a further address has the server's address first. The
-// further one could also be part of a user name, which a client can forge, so the first is the client's unless there is a sign to the contrary.
+// startsWithServer guesses whether a line that begins with an address, the word next and a further
+// address has the server's address first. The further one could also be part of a user name, which
+// a client can forge, so the first is the client's unless there is a sign to the contrary.
 func startsWithServer(address, next, further string) bool {
 	port, _ := strconv.Atoi(next)
 	if isInternal(address) {
@@ -25,8 +26,9 @@ func startsWithServer(address, next, further string) bool {
 	return isWeb && !isInternal(further)
 }
 
-// isForwardedFor guesses whether the addresses in the field after USER-AGENT are X-Forwarded-For, or those of servers, such as $upstream_addr. A list
-// in ADDRESS does not settle that, because a Host that ends with a comma also looks like the start of a list.
+// isForwardedFor guesses whether the addresses in the field after USER-AGENT are X-Forwarded-For,
+// or those of servers, such as $upstream_addr. A list in ADDRESS does not settle that, because a
+// Host that ends with a comma also looks like the start of a list.
 func (t *textRecord) isForwardedFor(field string, trusted netset.Set) bool {
 	hops := strings.ReplaceAll(field, " ", "")
 	comma := strings.LastIndexByte(t.address, ',')

@@ -8,7 +8,8 @@ import (
 
 const haproxyTime = "02/Jan/2006:15:04:05.000"
 
-// haproxyRecord is a line of HAProxy's option httplog or httpslog. The address and the status precede all that a client controls.
+// haproxyRecord is a line of HAProxy's option httplog or httpslog. The address and the status
+// precede all that a client controls.
 //
 //	ADDRESS:PORT [02/Jan/2006:15:04:05.000] FRONTEND BACKEND/SERVER TIMERS STATUS SIZE COOKIE COOKIE STATE CONNECTIONS QUEUES [{HEADERS}] "REQUEST"
 type haproxyRecord struct {

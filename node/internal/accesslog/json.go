@@ -6,7 +6,8 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// jsonFormat lists the JSON paths at which a server logs each attribute. The first path that has a value is used.
+// jsonFormat lists the JSON paths at which a server logs each attribute. The first path that has a
+// value is used.
 type jsonFormat struct {
 	name                               string
 	markers                            []path // a line has this format if it has one of these
@@ -121,8 +122,8 @@ func (j *jsonRecord) set(text string) bool {
 	return true
 }
 
-// first returns the first non-empty value at the candidate paths. If there is none, it returns an empty value that exists in the line, or else the
-// zero Result.
+// first returns the first non-empty value at the candidate paths. If there is none, it returns an
+// empty value that exists in the line, or else the zero Result.
 func (j *jsonRecord) first(candidates []path) (empty gjson.Result) {
 	for _, p := range candidates {
 		value := j.at(p)
@@ -136,8 +137,8 @@ func (j *jsonRecord) first(candidates []path) (empty gjson.Result) {
 	return empty
 }
 
-// attribute returns the value of an attribute. It uses the path from Config.Fields if there is one. Otherwise it uses the format's default paths, which
-// are in the parameter own.
+// attribute returns the value of an attribute. It uses the path from Config.Fields if there is one.
+// Otherwise it uses the format's default paths, which are in the parameter own.
 func (j *jsonRecord) attribute(name string, own []path) gjson.Result {
 	mapped := j.fields[name]
 	switch {
@@ -180,7 +181,8 @@ func (j *jsonRecord) header(name string) Header {
 	return j.format.header(j, name)
 }
 
-// isAccessLogger reports whether a logger of Caddy writes the access log. Its error and debug logs repeat the request.
+// isAccessLogger reports whether a logger of Caddy writes the access log. Its error and debug logs
+// repeat the request.
 func isAccessLogger(name string) bool {
 	return name == "" || strings.HasPrefix(name, "http.log.access")
 }
@@ -208,7 +210,8 @@ func targetIn(text string) string {
 	return ""
 }
 
-// scalar returns the text of a string, a number or a boolean, or of a list with exactly one such item. It returns "" for any other value.
+// scalar returns the text of a string, a number or a boolean, or of a list with exactly one such
+// item. It returns "" for any other value.
 func scalar(value gjson.Result) string {
 	if value.IsArray() {
 		items := value.Array()
@@ -226,7 +229,8 @@ func scalar(value gjson.Result) string {
 	return ""
 }
 
-// jsonHeader converts a logged value, or a list of values, to a Header. An empty list is how older versions of Caddy redact credentials.
+// jsonHeader converts a logged value, or a list of values, to a Header. An empty list is how older
+// versions of Caddy redact credentials.
 func jsonHeader(value gjson.Result) (h Header) {
 	if !value.Exists() || value.IsObject() {
 		return Header{}

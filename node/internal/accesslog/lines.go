@@ -52,13 +52,15 @@ func newLineReader(r io.Reader) (*lineReader, error) {
 	return &lineReader{in: in}, nil
 }
 
-// startsWith reports whether the input begins with prefix. It ignores a read error, because the next read returns it again.
+// startsWith reports whether the input begins with prefix. It ignores a read error, because the
+// next read returns it again.
 func startsWith(in *bufio.Reader, prefix string) bool {
 	head, _ := in.Peek(len(prefix))
 	return string(head) == prefix
 }
 
-// next returns the next line without its line ending, or io.EOF. After errTooLong, the line has been skipped and reading can continue.
+// next returns the next line without its line ending, or io.EOF. After errTooLong, the line has
+// been skipped and reading can continue.
 func (r *lineReader) next() (string, error) {
 	line, err := r.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {

@@ -13,10 +13,12 @@ import (
 )
 
 const (
-	// sortWindow is how much older than the newest line of its log a line may be, and still be sorted into place. It is in nanoseconds.
+	// sortWindow is how much older than the newest line of its log a line may be, and still be
+	// sorted into place. It is in nanoseconds.
 	sortWindow = int64(5 * time.Minute)
 
-	// maxWaiting limits the size in bytes of the entries that wait to be sorted. In a log that exceeds it, the sort window shrinks.
+	// maxWaiting limits the size in bytes of the entries that wait to be sorted. In a log that
+	// exceeds it, the sort window shrinks.
 	maxWaiting = 256 << 20
 
 	maxSamples = 3
@@ -52,7 +54,8 @@ type second struct {
 	entries []Entry
 }
 
-// Open returns a Log that reads from r, and detects its compression and encoding. name is used in error messages.
+// Open returns a Log that reads from r, and detects its compression and encoding. name is used in
+// error messages.
 func Open(name string, r io.Reader, cfg Config) (*Log, error) {
 	p, err := newParser(cfg)
 	if err != nil {
@@ -82,7 +85,8 @@ func (l *Log) fill(ctx context.Context) error {
 	return nil
 }
 
-// isDue reports whether the oldest waiting second must be released: it has left the sort window, the log has ended, or too much is waiting.
+// isDue reports whether the oldest waiting second must be released: it has left the sort window,
+// the log has ended, or too much is waiting.
 func (l *Log) isDue() bool {
 	if len(l.waiting) == 0 {
 		return false

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// linesAt returns a log with one line for each time offset. Each line's target is name followed by the line number.
+// linesAt returns a log with one line for each time offset. Each line's target is name followed by
+// the line number.
 func linesAt(name string, offsets ...time.Duration) string {
 	var b strings.Builder
 	for i, offset := range offsets {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Merge calls visit for the requests of all logs, in the order of their times. Equal times keep the order of the logs, and then of the lines.
-// An entry is valid during the call.
+// Merge calls visit for the requests of all logs, in the order of their times. Equal times keep the
+// order of the logs, and then of the lines. An entry is valid during the call.
 func Merge(ctx context.Context, logs []*Log, visit func(*Entry)) error {
 	var queue []int // indexes of the logs that have a ready entry, sorted by that entry's time
 	compare := func(a, b int) int {

@@ -20,8 +20,8 @@ func paths(texts ...string) (all []path) {
 	return all
 }
 
-// object holds the members of a JSON object. The text is split once, because gjson.Get would scan it again for each path. The slices are reused for
-// the next line.
+// object holds the members of a JSON object. The text is split once, because gjson.Get would scan
+// it again for each path. The slices are reused for the next line.
 type object struct {
 	names  []string
 	values []gjson.Result
@@ -66,7 +66,8 @@ func (o *object) open(i int) *object {
 	return o.child
 }
 
-// anyCase is like nested, but falls back to a last name in another case, because servers differ in how they spell headers.
+// anyCase is like nested, but falls back to a last name in another case, because servers differ in
+// how they spell headers.
 func (o *object) anyCase(names ...string) gjson.Result {
 	i := slices.Index(o.names, names[0])
 	if i < 0 && len(names) == 1 {

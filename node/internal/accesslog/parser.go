@@ -1,4 +1,5 @@
-// Package accesslog reads the requests in the access logs of web servers and proxies, in the order of their times.
+// Package accesslog reads the requests in the access logs of web servers and proxies, in the order
+// of their times.
 //
 //	lines.go      a file's compression, encoding and lines
 //	parser.go     a line's request, in any format
@@ -53,7 +54,8 @@ var (
 	errTooLong   = errors.New("longer than 1 MB")
 )
 
-// Entry is a logged request. An attribute is zero if the line lacks it, or if Config does not ask for it.
+// Entry is a logged request. An attribute is zero if the line lacks it, or if Config does not ask
+// for it.
 type Entry struct {
 	Time    int64 // in Unix nanoseconds
 	Client  netip.Addr
@@ -63,8 +65,9 @@ type Entry struct {
 	Headers []Header // in the order of Config.Headers
 	Status  int      // of the response, from 100 to 599
 
-	// Peer is the logged address, or the last one if a list is logged. ForwardedFor has the values of X-Forwarded-For, or else the rest of such a list.
-	// Unlike Client, they do not depend on Config.Trusted.
+	// Peer is the logged address, or the last one if a list is logged. ForwardedFor has the values
+	// of X-Forwarded-For, or else the rest of such a list. Unlike Client, they do not depend on
+	// Config.Trusted.
 	Peer         netip.Addr
 	ForwardedFor []string
 }
@@ -80,17 +83,19 @@ type Header struct {
 // Redacted is what logs have in place of a credential.
 const Redacted = "REDACTED"
 
-// Config says which attributes to read, and where they are. Each one that is read costs memory while its line waits to be sorted.
+// Config says which attributes to read, and where they are. Each one that is read costs memory
+// while its line waits to be sorted.
 type Config struct {
 	Method, Host, Target       bool
 	Status, Peer, ForwardedFor bool
 	Headers                    []string // canonical names
 
-	// Format is the log_format string of nginx that wrote the log. If it is empty, the format is detected for each line.
+	// Format is the log_format string of nginx that wrote the log. If it is empty, the format is
+	// detected for each line.
 	Format string
 
-	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to RemoteUser. With Format, it maps them
-	// to variables.
+	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted
+	// JSON path, or to RemoteUser. With Format, it maps them to variables.
 	Fields map[string]string
 
 	// Trusted are the proxies whose X-Forwarded-For names the client, if the log has that header.
@@ -104,7 +109,8 @@ type record interface {
 	header(name string) Header
 }
 
-// request holds the attributes that all formats have. An empty string means that the attribute is unknown.
+// request holds the attributes that all formats have. An empty string means that the attribute is
+// unknown.
 type request struct {
 	time                          int64
 	address, method, host, target string
@@ -137,7 +143,8 @@ func newParser(cfg Config) (*parser, error) {
 	return p, nil
 }
 
-// parse returns the entry of a line, which shares no memory with it. The error says why the line has no request.
+// parse returns the entry of a line, which shares no memory with it. The error says why the line
+// has no request.
 func (p *parser) parse(line string) (Entry, error) {
 	rec, err := p.detect(line)
 	if err != nil {
@@ -199,8 +206,9 @@ func (p *parser) detect(line string) (record, error) {
 	return nil, errJSON
 }
 
-// detectText returns the record of a text format, or nil. A client can put a line of one format into a field of another, so the format whose own fields
-// come first wins. Every format has its time before the index firstQuote.
+// detectText returns the record of a text format, or nil. A client can put a line of one format
+// into a field of another, so the format whose own fields come first wins. Every format has its
+// time before the index firstQuote.
 func (p *parser) detectText(line string, firstQuote int) record {
 	const maxBrackets = 8 // of prefixes; keeps the time linear
 	isCommon := p.text.set(line)
@@ -230,8 +238,8 @@ func (p *parser) detectText(line string, firstQuote int) record {
 	return nil
 }
 
-// setAddresses finds the client as a node would: it is the rightmost address that is not a trusted proxy. Some servers log a whole X-Forwarded-For list
-// as the address.
+// setAddresses finds the client as a node would: it is the rightmost address that is not a trusted
+// proxy. Some servers log a whole X-Forwarded-For list as the address.
 func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	comma := strings.LastIndexByte(address, ',')
 	peer, ok := key.ParseAddr(strings.TrimSpace(address[comma+1:]))
@@ -256,7 +264,8 @@ func (p *parser) setAddresses(e *Entry, address string, rec record) {
 	}
 }
 
-// forwardedFor returns the hops before the peer. They come from the header, or else from the address if that is a list.
+// forwardedFor returns the hops before the peer. They come from the header, or else from the
+// address if that is a list.
 func (p *parser) forwardedFor(address string, rec record) []string {
 	hops := rec.header("X-Forwarded-For").Values
 	hasHeader := len(hops) > 0 && hops[0] != address
@@ -297,7 +306,8 @@ func parseStatus(text string) int {
 	return status
 }
 
-// hostOf returns the logged host. If there is none, it returns the host in the target, if that is an absolute URL.
+// hostOf returns the logged host. If there is none, it returns the host in the target, if that is
+// an absolute URL.
 func hostOf(r request) string {
 	if r.host != "" || strings.HasPrefix(r.target, "/") {
 		return r.host
@@ -309,8 +319,8 @@ func hostOf(r request) string {
 	return rest
 }
 
-// splitRequestLine parses a request line such as "GET /path HTTP/1.1". ok is false for the garbage that servers log when a scanner or a TLS client
-// connects.
+// splitRequestLine parses a request line such as "GET /path HTTP/1.1". ok is false for the garbage
+// that servers log when a scanner or a TLS client connects.
 func splitRequestLine(line string) (method, target string, ok bool) {
 	method, target, _ = strings.Cut(line, " ")
 	space := strings.LastIndexByte(target, ' ')

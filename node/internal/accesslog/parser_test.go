@@ -22,7 +22,8 @@ func everything(fields map[string]string) Config {
 	}
 }
 
-// summary writes the seconds since 10:00 UTC, the client, the method, the host, the target and the headers, with ? for what is unknown.
+// summary writes the seconds since 10:00 UTC, the client, the method, the host, the target and the
+// headers, with ? for what is unknown.
 func summary(e Entry) string {
 	words := []string{time.Unix(0, e.Time).Sub(time.Date(2030, 6, 1, 10, 0, 0, 0, time.UTC)).String(), "", e.Method, e.Host, e.Target}
 	if e.Client.IsValid() {

@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// textRecord is a line in the common or the combined log format. Extra fields at the end are ignored, except for X-Forwarded-For, which nginx's
-// default format appends.
+// textRecord is a line in the common or the combined log format. Extra fields at the end are
+// ignored, except for X-Forwarded-For, which nginx's default format appends.
 //
 //	[HOST] ADDRESS IDENT USER [02/Jan/2006:15:04:05 -0700] "REQUEST" STATUS SIZE ["REFERER" "USER-AGENT" ["X-FORWARDED-FOR"]]
 type textRecord struct {
@@ -50,8 +50,8 @@ func (t *textRecord) set(line string) bool {
 	return t.setClient(line[:start-2])
 }
 
-// setClient parses the fields before the time. A user name can contain spaces, and a log collector can add a prefix, so the fields are located
-// relative to IDENT, which is almost always a dash.
+// setClient parses the fields before the time. A user name can contain spaces, and a log collector
+// can add a prefix, so the fields are located relative to IDENT, which is almost always a dash.
 func (t *textRecord) setClient(text string) bool {
 	t.words = t.words[:0]
 	for word := range strings.SplitSeq(text, " ") {
@@ -109,14 +109,15 @@ func listStart(words []string) int {
 	return first
 }
 
-// isQuotation reports whether the text after a prefix is quoted in another kind of line. An error log escapes nothing, so there a client may have
-// closed the quote itself.
+// isQuotation reports whether the text after a prefix is quoted in another kind of line. An error
+// log escapes nothing, so there a client may have closed the quote itself.
 func isQuotation(prefix string) bool {
 	unquoted, _, hasQuote := strings.Cut(prefix, `"`)
 	return hasQuote && (!closedQuotes.MatchString(prefix) || errorLevel.MatchString(unquoted))
 }
 
-// isIdent reports whether the word after an address is IDENT, and not a further address or the end of a prefix.
+// isIdent reports whether the word after an address is IDENT, and not a further address or the end
+// of a prefix.
 func isIdent(word string) bool { return !strings.ContainsAny(word, ".,:|") }
 
 // virtualHost returns the host among the words before the address, or "" if they are only a prefix.
@@ -170,7 +171,8 @@ func (t *textRecord) request() (request, error) {
 	}, nil
 }
 
-// cutRequest returns the request line, and sets t.tail. If the server does not escape quotes, a user name or a target can imitate the end of a request.
+// cutRequest returns the request line, and sets t.tail. If the server does not escape quotes, a
+// user name or a target can imitate the end of a request.
 func (t *textRecord) cutRequest() (line string, err error) {
 	line, t.tail, _ = cutQuoted(t.rest)
 	if !strings.Contains(t.tail, " HTTP/") {
@@ -203,8 +205,8 @@ func (t *textRecord) isTraefik() bool {
 	return traefikEnd.MatchString(t.tail[at:])
 }
 
-// mapped returns the line's user if Config.Fields maps the named attribute to RemoteUser. Otherwise it returns the parameter own, the attribute's usual
-// value. JSON paths do not apply to this format.
+// mapped returns the line's user if Config.Fields maps the named attribute to RemoteUser. Otherwise
+// it returns the parameter own, the attribute's usual value. JSON paths do not apply to this format.
 func (t *textRecord) mapped(name, own string) string {
 	if t.fields[name] == RemoteUser {
 		return stated(unescape(t.user))
@@ -235,7 +237,8 @@ func (t *textRecord) header(name string) Header {
 	return Header{}
 }
 
-// combinedHeader converts the Referer or the User-Agent. Traefik drops both by default, so its dash means absent only once the log has had a value.
+// combinedHeader converts the Referer or the User-Agent. Traefik drops both by default, so its dash
+// means absent only once the log has had a value.
 func (t *textRecord) combinedHeader(position int, value string) Header {
 	h := headerOf(unescape(value))
 	if t.traefikKeeps[position] || !t.isTraefik() {
@@ -246,7 +249,8 @@ func (t *textRecord) combinedHeader(position int, value string) Header {
 	return h
 }
 
-// cutQuoted returns the content of the quoted field that text starts with, and what follows it. ok is false if there is none, or it is cut off.
+// cutQuoted returns the content of the quoted field that text starts with, and what follows it. ok
+// is false if there is none, or it is cut off.
 func cutQuoted(text string) (field, rest string, ok bool) {
 	if !strings.HasPrefix(text, `"`) {
 		return "", "", false

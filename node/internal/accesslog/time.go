@@ -8,10 +8,12 @@ import (
 
 const commonTime = "02/Jan/2006:15:04:05 -0700"
 
-// Times outside these years are treated as corrupt. Within them, the number of digits of a Unix time identifies its unit.
+// Times outside these years are treated as corrupt. Within them, the number of digits of a Unix
+// time identifies its unit.
 const firstYear, lastYear = 1980, 2099
 
-// layouts lists the accepted time formats. All include a time zone, because a time without one is ambiguous.
+// layouts lists the accepted time formats. All include a time zone, because a time without one is
+// ambiguous.
 var layouts = []string{time.RFC3339, commonTime, "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z07:00"}
 
 // timeParser parses timestamps. It caches the last one, because consecutive lines often have the same.
@@ -50,7 +52,8 @@ func (p *timeParser) parseAny(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. It works on the digits, because a float64 would lose precision.
+// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. It works on
+// the digits, because a float64 would lose precision.
 func parseUnix(text string) (time.Time, bool) {
 	if strings.ContainsAny(text, "eE") { // exponent notation, so the server has already rounded the number
 		number, _ := strconv.ParseFloat(text, 64) // an error results in an invalid time below

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// containerPrefix matches one thing that a container tool puts before a line: the pod of kubectl logs --prefix, the service of docker compose logs, or
-// the time of --timestamps, which a container runtime follows with the stream.
+// containerPrefix matches one thing that a container tool puts before a line: the pod of kubectl
+// logs --prefix, the service of docker compose logs, or the time of --timestamps, which a container
+// runtime follows with the stream.
 var containerPrefix = regexp.MustCompile(`^(\[pod/\S+\] |[\w.@-]+ +\| |\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+) (std(out|err) F )?)`)
 
 // cutPrefix removes one containerPrefix.

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/account/ledger"
 )
 
-// Expiry specifies when a block or an override ends, in the form that the request uses. At most one field may be set. If neither is set, the
-// block or override is permanent.
+// Expiry specifies when a block or an override ends, in the form that the request uses. At most one
+// field may be set. If neither is set, the block or override is permanent.
 type Expiry struct {
 	For   *string // a duration, such as 24h or 7d
 	Until *string // a time in RFC 3339 format
@@ -47,8 +47,8 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	return err
 }
 
-// end returns the time at which a block or an override that is created now expires. Error messages name the two fields as prefix+"for" and
-// prefix+"until".
+// end returns the time at which a block or an override that is created now expires. Error messages
+// name the two fields as prefix+"for" and prefix+"until".
 func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 	switch {
 	case e.For != nil && e.Until != nil:

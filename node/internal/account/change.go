@@ -18,8 +18,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Change is a write to one customer's account. A nil field leaves the stored value unchanged. An empty string, or a nil entry in Overrides,
-// removes the value.
+// Change is a write to one customer's account. A nil field leaves the stored value unchanged. An
+// empty string, or a nil entry in Overrides, removes the value.
 type Change struct {
 	Key, Value    string // the customer, either as sent in a request or as shown in responses
 	Plan, Blocked *string
@@ -28,7 +28,8 @@ type Change struct {
 	Clear         bool                 // also remove all overrides that Overrides does not name
 }
 
-// Override is one customer's own capacity and refill rate for one limit. If a field is zero, the plan's value applies.
+// Override is one customer's own capacity and refill rate for one limit. If a field is zero, the
+// plan's value applies.
 type Override struct {
 	Capacity int64
 	Special  ledger.Special // zero or unlimited; if set, it is used instead of Capacity
@@ -36,7 +37,8 @@ type Override struct {
 	Expiry   Expiry
 }
 
-// SetCapacity parses text, which is a whole number of tokens (0 is allowed) or the word "unlimited", and sets the capacity.
+// SetCapacity parses text, which is a whole number of tokens (0 is allowed) or the word
+// "unlimited", and sets the capacity.
 func (o *Override) SetCapacity(text string) error {
 	tokens, err := strconv.ParseUint(text, 10, 63)
 	switch {
@@ -61,7 +63,8 @@ type ChangeError struct {
 func (e *ChangeError) Error() string { return e.Err.Error() }
 func (e *ChangeError) Unwrap() error { return e.Err }
 
-// Apply validates all changes, applies them in order, and makes them durable. If it returns a *ChangeError, no change was applied.
+// Apply validates all changes, applies them in order, and makes them durable. If it returns a
+// *ChangeError, no change was applied.
 func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt, error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return durable.Receipt{}, err
@@ -99,15 +102,17 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
 	})
 	records.flush()
-	// Replan has refilled the buckets at the old plan's rate up to now. Send them before the account records, so that a peer also refills its copies at
-	// the old rate before it learns of the new plan.
+	// Replan has refilled the buckets at the old plan's rate up to now. Send them before the
+	// account records, so that a peer also refills its copies at the old rate before it learns of
+	// the new plan.
 	s.addBuckets(&w, buckets, keys)
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
 }
 
-// Repeated returns the indexes of pairs of changes that refer to the same customer, possibly in different spellings. The parameter most
-// limits the number of pairs. It is not a method, because that would make it part of the public API.
+// Repeated returns the indexes of pairs of changes that refer to the same customer, possibly in
+// different spellings. The parameter most limits the number of pairs. It is not a method, because
+// that would make it part of the public API.
 func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	first := make(map[ledger.Who]int32, len(changes))
 	for i := 0; i < len(changes) && len(pairs) < most; i++ {
@@ -126,8 +131,8 @@ func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	return pairs
 }
 
-// Precheck validates a change without applying it, assuming that all members are upgraded. It is not a method, because that would make it
-// part of the public API.
+// Precheck validates a change without applying it, assuming that all members are upgraded. It is
+// not a method, because that would make it part of the public API.
 func Precheck(s *Service, c *Change) error {
 	if s.Starting != nil && s.Starting() { // validation needs data that is not loaded yet; Apply waits for it
 		return nil
@@ -149,9 +154,10 @@ func (s *Service) validate(changes []Change, v versions) ([]ledger.Update, error
 	return updates, nil
 }
 
-// Values returns the normalized forms of a customer's value. There can be several, because limits may normalize differently. If no limit
-// uses the key any more but the customer still has an account, Values returns the stored value and sets orphaned, so that the account can be
-// read and removed.
+// Values returns the normalized forms of a customer's value. There can be several, because limits
+// may normalize differently. If no limit uses the key any more but the customer still has an
+// account, Values returns the stored value and sets orphaned, so that the account can be read and
+// removed.
 func (s *Service) Values(key, value string) (values []string, orphaned bool, err error) {
 	if values, err = s.Limiter.Counted(key, value); err == nil {
 		if network := s.networkOf(key, value); network.isWide() { // the network goes first, because responses show values[0]
@@ -166,7 +172,8 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 	return nil, false, err
 }
 
-// updatesOf validates a change and converts it to ledger updates, one for each value under which the customer is stored.
+// updatesOf validates a change and converts it to ledger updates, one for each value under which
+// the customer is stored.
 func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	values, orphaned, err := Entries(s, c)
 	if err != nil {
@@ -224,8 +231,9 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	return append(updates, s.leftovers(c, network, values)...), nil
 }
 
-// overridesOf validates the overrides of a change and returns them in their stored form. If c.Clear is set, the result also removes the other overrides of
-// the account that the parameter value identifies.
+// overridesOf validates the overrides of a change and returns them in their stored form. If c.Clear
+// is set, the result also removes the other overrides of the account that the parameter value
+// identifies.
 func (s *Service) overridesOf(c *Change, value string, n network, v versions) (overrides []ledger.Override, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
 		o, err := s.override(c, name, value)
@@ -312,12 +320,14 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 	return out, nil
 }
 
-// IsOrphaned reports whether an account holds a setting that has no effect under the current config. That is the case if:
+// IsOrphaned reports whether an account holds a setting that has no effect under the current
+// config. That is the case if:
 //   - no limit uses the customer's key name, such as org;
 //   - its plan does not exist;
 //   - it overrides a limit that was removed, or that no longer uses that key name;
 //   - it blocks an IP network, but no limit reads that key as an IP address any more; or
-//   - it has a plan or an override for an IP network, such as a /64, but the limits now group addresses by another prefix length, such as /48.
+//   - it has a plan or an override for an IP network, such as a /64, but the limits now group
+//     addresses by another prefix length, such as /48.
 func (s *Service) IsOrphaned(a *ledger.Account) bool {
 	key, value, _ := strings.Cut(a.Name, "=")
 	if a.Block.Network && !s.networkOf(key, value).IsValid() {

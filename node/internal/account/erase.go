@@ -24,9 +24,10 @@ type Erased struct {
 
 // Erase discards a customer's account, grants, usage and reservations on all nodes.
 //
-// The erasure is recorded in a tombstone, and all of the customer's data from before the tombstone's time is discarded. That time is near the end of an
-// upcoming second, because reservations record their creation time only to the second. Erase returns after that time has passed. As a result, everything
-// from before the call is discarded, and all usage after it counts.
+// The erasure is recorded in a tombstone, and all of the customer's data from before the
+// tombstone's time is discarded. That time is near the end of an upcoming second, because
+// reservations record their creation time only to the second. Erase returns after that time has
+// passed. As a result, everything from before the call is discarded, and all usage after it counts.
 func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
@@ -60,8 +61,8 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	return out, err
 }
 
-// sourcesOf returns the set of limits that have a key part with this name, including the internal limits that store their lockouts. An erasure records
-// that set.
+// sourcesOf returns the set of limits that have a key part with this name, including the internal
+// limits that store their lockouts. An erasure records that set.
 func (s *Service) sourcesOf(key string) ledger.Sources {
 	all := ledger.NoSources
 	for _, l := range s.Limiter.InForce().All {
@@ -76,8 +77,9 @@ func (s *Service) sourcesOf(key string) ledger.Sources {
 	return all
 }
 
-// FinishErasures discards the data of all erased customers and returns the number of erasures that this node has received. Snapshots call it because the
-// background loop in Service.Run may not have processed the latest erasures yet.
+// FinishErasures discards the data of all erased customers and returns the number of erasures that
+// this node has received. Snapshots call it because the background loop in Service.Run may not have
+// processed the latest erasures yet.
 func (s *Service) FinishErasures() uint64 {
 	count := s.Customers.ErasureCount()
 	if s.finished.Load() != count {
@@ -102,8 +104,9 @@ func (s *Service) purge() {
 	s.Limiter.PurgeErased()
 }
 
-// isRename reports whether the present name of one part of a grant's key stands for the customer who got the grant. erasedIn has the limits that
-// used that name when it was erased. It does if the key still has the same source. It also does if no limit has the grant's own name any more,
+// isRename reports whether the present name of one part of a grant's key stands for the customer
+// who got the grant. erasedIn has the limits that used that name when it was erased. It does if the
+// key still has the same source. It also does if no limit has the grant's own name any more,
 // because the customer could not be erased otherwise.
 func (s *Service) isRename(g *ledger.Grant, part int, erasedIn ledger.Sources) bool {
 	if g.Source != 0 && erasedIn.MayHave(g.Source) { // older releases record no source

@@ -21,16 +21,17 @@ func (s *Service) isHashed(name string) bool {
 	return false
 }
 
-// NamedByHash reports whether the value in a customer's name is a hash, as in api_key=HASH. It is not a method, because that would make it
-// part of the public API.
+// NamedByHash reports whether the value in a customer's name is a hash, as in api_key=HASH. It is
+// not a method, because that would make it part of the public API.
 func NamedByHash(s *Service, customer string) bool {
 	name, value, _ := strings.Cut(customer, "=")
 	return key.IsHash(value) && s.isHashed(name)
 }
 
-// orHash checks whether a customer's value is already a hash. If so, it returns only that hash. Otherwise it returns the parameter counted, which holds
-// the value's normalized forms. A value is a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer only when read as
-// a hash.
+// orHash checks whether a customer's value is already a hash. If so, it returns only that hash.
+// Otherwise it returns the parameter counted, which holds the value's normalized forms. A value is
+// a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer
+// only when read as a hash.
 func (s *Service) orHash(name, value string, counted []string) ([]string, error) {
 	if !s.isHashed(name) {
 		return counted, nil
@@ -46,18 +47,21 @@ func (s *Service) orHash(name, value string, counted []string) ([]string, error)
 	return counted, nil
 }
 
-// mayBeHash reports whether a value that is being treated as a secret could also be a hash. values is the result of Service.Values.
+// mayBeHash reports whether a value that is being treated as a secret could also be a hash. values
+// is the result of Service.Values.
 func (s *Service) mayBeHash(name, value string, values []string) bool {
 	return key.IsHash(value) && !slices.Contains(values, value) && s.isHashed(name)
 }
 
-// hasBothReadings reports whether the change's value is 32 hex digits under which an account was created before the key was hashed. Such an
-// account applies both to the customer with that secret and to the customer with that hash, so the change is not ambiguous.
+// hasBothReadings reports whether the change's value is 32 hex digits under which an account was
+// created before the key was hashed. Such an account applies both to the customer with that secret
+// and to the customer with that hash, so the change is not ambiguous.
 func (s *Service) hasBothReadings(c *Change, values []string) bool {
 	return s.mayBeHash(c.Key, c.Value, values) && strings.HasSuffix(s.Customers.Account(c.Key, c.Value).Name, "="+string(key.AppendHash(nil, c.Value)))
 }
 
-// checkUnambiguous rejects a change for a value that is both the secret of a known customer and the hash of another.
+// checkUnambiguous rejects a change for a value that is both the secret of a known customer and the
+// hash of another.
 func (s *Service) checkUnambiguous(c *Change, values []string) error {
 	if s.mayBeHash(c.Key, c.Value, values) && s.Limiter.KnowsCustomer(c.Key, c.Value) {
 		return api.Refuse("%v", key.ErrAmbiguous)
@@ -65,8 +69,9 @@ func (s *Service) checkUnambiguous(c *Change, values []string) error {
 	return nil
 }
 
-// erasedValues returns the values that an erasure covers. A value of 32 hex digits without a prefix is erased both as a secret and as a
-// hash, because KnowsCustomer does not see all data. Such a value is therefore rejected if it identifies two known customers.
+// erasedValues returns the values that an erasure covers. A value of 32 hex digits without a prefix
+// is erased both as a secret and as a hash, because KnowsCustomer does not see all data. Such a
+// value is therefore rejected if it identifies two known customers.
 func (s *Service) erasedValues(name, value string) ([]string, error) {
 	values, _, err := s.Values(name, value)
 	if err != nil {
@@ -76,16 +81,17 @@ func (s *Service) erasedValues(name, value string) ([]string, error) {
 		return append(values, value), nil
 	}
 	hash := string(key.AppendHash(nil, value))
-	// The secret and the hash are the same customer if they share an account from before the key was hashed.
+	// The secret and the hash are the same customer if they share an account from before the key
+	// was hashed.
 	if s.Customers.Account(name, value).Name != s.Customers.Account(name, hash).Name {
 		err = s.checkUnambiguous(&Change{Key: name, Value: value}, values)
 	}
 	return append(values, value, hash), err
 }
 
-// AssumesSecret reports whether a value that looks like a hash is treated as a secret only because neither interpretation matches a known
-// customer. Call it before a write, because the write makes the customer known. It is not a method, because that would make it part of the
-// public API.
+// AssumesSecret reports whether a value that looks like a hash is treated as a secret only because
+// neither interpretation matches a known customer. Call it before a write, because the write makes
+// the customer known. It is not a method, because that would make it part of the public API.
 func AssumesSecret(s *Service, name, value string) bool {
 	if !key.ResemblesHash(value) || !s.isHashed(name) {
 		return false
@@ -98,8 +104,8 @@ func (s *Service) knowsAny(name string, values []string) bool {
 	return slices.ContainsFunc(values, func(value string) bool { return s.Limiter.KnowsCustomer(name, value) })
 }
 
-// orphanedValue looks for an account under a key that no limit uses. It returns the value under which the account is stored, which is either
-// value itself or the hash that value spells out.
+// orphanedValue looks for an account under a key that no limit uses. It returns the value under
+// which the account is stored, which is either value itself or the hash that value spells out.
 func (s *Service) orphanedValue(name, value string) (string, bool) {
 	hash, _ := key.ParseHash(value)
 	for _, value := range []string{value, hash} {
@@ -110,8 +116,9 @@ func (s *Service) orphanedValue(name, value string) (string, bool) {
 	return "", false
 }
 
-// ShownName returns a customer's name for responses and logs. If the account was created before its key was hashed, its name contains the
-// secret, which ShownName replaces with the hash. It is not a method, because that would make it part of the public API.
+// ShownName returns a customer's name for responses and logs. If the account was created before its
+// key was hashed, its name contains the secret, which ShownName replaces with the hash. It is not a
+// method, because that would make it part of the public API.
 func ShownName(s *Service, customer string) string {
 	if name, _, _ := strings.Cut(customer, "="); !OnlyHashed(s, name) {
 		return customer
@@ -119,8 +126,8 @@ func ShownName(s *Service, customer string) string {
 	return ledger.HashedName(&ledger.Account{Name: customer})
 }
 
-// OnlyHashed reports whether the named key is in use and every limit that uses it hashes its values. It is not a method, because that would
-// make it part of the public API.
+// OnlyHashed reports whether the named key is in use and every limit that uses it hashes its
+// values. It is not a method, because that would make it part of the public API.
 func OnlyHashed(s *Service, name string) bool {
 	for _, l := range s.Limiter.InForce().All {
 		for i, part := range key.Parts(l.KeySpec) {
@@ -132,7 +139,8 @@ func OnlyHashed(s *Service, name string) bool {
 	return s.isHashed(name)
 }
 
-// isLiteral reports whether a normalized form of c.Value (the parameter counted) looks like a hash, but is a plain value of a key that no limit hashes.
+// isLiteral reports whether a normalized form of c.Value (the parameter counted) looks like a hash,
+// but is a plain value of a key that no limit hashes.
 func (s *Service) isLiteral(c *Change, counted string) bool {
 	return key.IsHash(counted) && strings.Contains(strings.ToLower(c.Value), counted) && !s.isHashed(c.Key)
 }

@@ -16,12 +16,13 @@ import (
 type Log interface {
 	// WriteGrant has the leader call DecideGrant, and merges the committed record.
 	WriteGrant(ctx context.Context, w GrantWrite) (Committed, error)
-	// Confirm reports whether a majority of the voters has the write. If the cluster has a log, the leader must have it too.
+	// Confirm reports whether a majority of the voters has the write. If the cluster has a log, the
+	// leader must have it too.
 	Confirm(ctx context.Context, batches []durable.Batch) bool
 }
 
-// UseLog sets the Log of a Service, and must be called before the first write. The Log is not an exported field, because that would make it
-// part of the public API.
+// UseLog sets the Log of a Service, and must be called before the first write. The Log is not an
+// exported field, because that would make it part of the public API.
 func UseLog(s *Service, log Log) { s.log = log }
 
 // Errors of Log.WriteGrant.
@@ -42,7 +43,8 @@ type Committed struct {
 	Record []byte // a batch of RecordsKind
 }
 
-// isStrictQuota reports whether the limit is a strict quota, whose top-ups must be written through the Raft log.
+// isStrictQuota reports whether the limit is a strict quota, whose top-ups must be written through
+// the Raft log.
 func (s *Service) isStrictQuota(limit string) bool {
 	l := s.Limiter.Find(limit)
 	return s.log != nil && l != nil && l.Strict && l.Window != crdt.NoWindow
@@ -69,8 +71,9 @@ func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Grant
 	return out.Granted, nil
 }
 
-// DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting record to the function commit, which must apply it. No
-// state changes before that. The caller must serialize writes to the same top-up.
+// DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting
+// record to the function commit, which must apply it. No state changes before that. The caller must
+// serialize writes to the same top-up.
 func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Committed, error) {
 	d, err := s.decide(w)
 	if err != nil {

@@ -22,8 +22,8 @@ const (
 	workingPerSearch = 300 // for each customer, if Limiter.Replan has to search composite keys
 )
 
-// ImportNeed estimates the data that Service.Apply would add, and the working memory that depends on the node's buckets.
-// It is not a method, because that would make it part of the public API.
+// ImportNeed estimates the data that Service.Apply would add, and the working memory that depends
+// on the node's buckets. It is not a method, because that would make it part of the public API.
 func ImportNeed(s *Service, changes []Change) (need memory.Need) {
 	byKey := map[string]int64{}
 	for i := range changes {

@@ -13,14 +13,16 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// network is a customer's value in CIDR notation, for a key whose source is the client's address. For any other customer, Prefix is invalid.
+// network is a customer's value in CIDR notation, for a key whose source is the client's address.
+// For any other customer, Prefix is invalid.
 type network struct {
 	netip.Prefix
 	finer   []string // names of the limits that see several clients in this network
 	counted bool     // some limit treats the network as one client, or as part of one client
 }
 
-// networkOf parses a customer's value as a network, and compares its size with the prefix length that each limit treats as one client.
+// networkOf parses a customer's value as a network, and compares its size with the prefix length
+// that each limit treats as one client.
 func (s *Service) networkOf(key, value string) (n network) {
 	prefix, ok := limit.ParseNetwork(value)
 	if !ok {
@@ -61,7 +63,8 @@ func (n network) checkOverride(name string) error {
 	return nil
 }
 
-// checkHostBits rejects, from compatibility level 2, a network whose address has bits beyond its prefix. The parameter value is the text of n.
+// checkHostBits rejects, from compatibility level 2, a network whose address has bits beyond its
+// prefix. The parameter value is the text of n.
 func (s *Service) checkHostBits(n network, value string) error {
 	if !n.IsValid() || !private.Of(s.Limiter).Compatibility().Rejects(compat.HostBits) {
 		return nil
@@ -73,7 +76,8 @@ func (s *Service) checkHostBits(n network, value string) error {
 	return api.Refuse("%s has bits beyond its prefix length, and would cover all of %s; correct the length, or write %[2]s if you mean that network", given, given.Masked())
 }
 
-// CheckClient returns an error if value is an IPv4 network with several clients. It is for requests that read the usage of one client.
+// CheckClient returns an error if value is an IPv4 network with several clients. It is for requests
+// that read the usage of one client.
 func (s *Service) CheckClient(key, value string) error {
 	if n := s.networkOf(key, value); n.isWide() && n.Addr().Is4() {
 		return api.Refuse("the network %s contains several clients, and usage is counted for each; specify a single address", n)
@@ -81,8 +85,8 @@ func (s *Service) CheckClient(key, value string) error {
 	return nil
 }
 
-// clientBits returns the prefix lengths that limits count as one client of a key, in the address family of a. It is empty if the key is not
-// the client's address.
+// clientBits returns the prefix lengths that limits count as one client of a key, in the address
+// family of a. It is empty if the key is not the client's address.
 func (s *Service) clientBits(name string, a netip.Addr) (lengths []int) {
 	for _, l := range s.Limiter.InForce().All {
 		for i := range l.Keys {
@@ -94,11 +98,13 @@ func (s *Service) clientBits(name string, a netip.Addr) (lengths []int) {
 	return lengths
 }
 
-// BlockedNetwork returns the name of a larger blocked network that contains the customer, or "" if there is none. value must be a result of Values.
+// BlockedNetwork returns the name of a larger blocked network that contains the customer, or "" if
+// there is none. value must be a result of Values.
 func (s *Service) BlockedNetwork(key, value string) string { return BlockedBy(s, key, value, value) }
 
-// BlockedBy returns the name of the smallest block that covers an address or a network (the parameter value), or "" if there is none. It leaves out the
-// customer's own entry, which the parameter shown identifies. It is not a method, because that would make it part of the public API.
+// BlockedBy returns the name of the smallest block that covers an address or a network (the
+// parameter value), or "" if there is none. It leaves out the customer's own entry, which the
+// parameter shown identifies. It is not a method, because that would make it part of the public API.
 func BlockedBy(s *Service, name, value, shown string) string {
 	client, own := key.ParseNetwork(value), key.ParseNetwork(shown).Bits()
 	lengths := s.clientBits(name, client.Addr())
@@ -112,7 +118,8 @@ func BlockedBy(s *Service, name, value, shown string) string {
 	}).Name
 }
 
-// isUncounted reports whether a stored value is an address or a network that no limit counts as one client.
+// isUncounted reports whether a stored value is an address or a network that no limit counts as one
+// client.
 func (s *Service) isUncounted(name, value string) bool {
 	network := key.ParseNetwork(value)
 	if !network.IsValid() {
@@ -122,9 +129,11 @@ func (s *Service) isUncounted(name, value string) bool {
 	return lengths != nil && !slices.Contains(lengths, network.Bits())
 }
 
-// Entries returns the values that identify the stored accounts which c writes, or which a read shows if c changes nothing. These are normally the results
-// of Service.Values. But after the prefix length of an IP key was edited, c may refer to an account that was stored with the old length, and Entries then
-// returns that one. The result is the same before and after c is applied. Entries is not a method, because that would make it part of the public API.
+// Entries returns the values that identify the stored accounts which c writes, or which a read
+// shows if c changes nothing. These are normally the results of Service.Values. But after the
+// prefix length of an IP key was edited, c may refer to an account that was stored with the old
+// length, and Entries then returns that one. The result is the same before and after c is applied.
+// Entries is not a method, because that would make it part of the public API.
 func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) {
 	values, orphaned, err = s.Values(c.Key, c.Value)
 	if err != nil || !s.isUncounted(c.Key, c.Value) {
@@ -137,8 +146,9 @@ func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) 
 	return values, orphaned, nil
 }
 
-// meansPart reports which of two stored accounts a change refers to. The parameter client is a network that a limit counts as one client, and the
-// parameter part is an address or a smaller network inside it. The result is true for the account of the smaller one.
+// meansPart reports which of two stored accounts a change refers to. The parameter client is a
+// network that a limit counts as one client, and the parameter part is an address or a smaller
+// network inside it. The result is true for the account of the smaller one.
 func (s *Service) meansPart(c *Change, part, client string) bool {
 	assigns := c.Plan != nil && *c.Plan != ""
 	for _, o := range c.Overrides {
@@ -155,17 +165,19 @@ func (s *Service) meansPart(c *Change, part, client string) bool {
 	case c.Blocked != nil && *c.Blocked != "":
 		return false
 	}
-	// The smaller network's entry has expired or was removed. Repeating that removal must not clear the account of the whole client. But an address
-	// without a prefix length is also the usual name for the whole client, so it means the client again once the client's account has changed.
+	// The smaller network's entry has expired or was removed. Repeating that removal must not clear
+	// the account of the whole client. But an address without a prefix length is also the usual
+	// name for the whole client, so it means the client again once the client's account has changed.
 	isRemoval := c.Blocked != nil || c.Plan != nil || c.Overrides != nil
 	current := s.Customers.Account(c.Key, client)
 	changedSince := current.Changed().Time().After(old.Changed().Time())
 	return isRemoval && (strings.Contains(c.Value, "/") || !changedSince)
 }
 
-// coversAll reports whether the block that a change writes for one network (the parameter value) applies to every address in it, in every limit. A change
-// writes one entry for each prefix length that limits use, and only the smallest network applies everywhere. Each wider one applies only to the limits
-// that count it as one client.
+// coversAll reports whether the block that a change writes for one network (the parameter value)
+// applies to every address in it, in every limit. A change writes one entry for each prefix length
+// that limits use, and only the smallest network applies everywhere. Each wider one applies only to
+// the limits that count it as one client.
 func (s *Service) coversAll(c *Change, value string, values []string) bool {
 	own, isNetwork := limit.ParseNetwork(value)
 	if !isNetwork || s.clientBits(c.Key, own.Addr()) == nil {
@@ -174,8 +186,9 @@ func (s *Service) coversAll(c *Change, value string, values []string) bool {
 	return !slices.ContainsFunc(values, func(other string) bool { return key.ParseNetwork(other).Bits() > own.Bits() })
 }
 
-// leftovers handles a change that unblocks a network or clears its account. A release that did not normalize networks may have stored the same network
-// under a spelling that no limit uses. leftovers returns the updates that apply the change to those entries too.
+// leftovers handles a change that unblocks a network or clears its account. A release that did not
+// normalize networks may have stored the same network under a spelling that no limit uses.
+// leftovers returns the updates that apply the change to those entries too.
 func (s *Service) leftovers(c *Change, n network, values []string) (updates []ledger.Update) {
 	if !n.IsValid() || c.Blocked == nil || *c.Blocked != "" {
 		return nil

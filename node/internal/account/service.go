@@ -1,5 +1,5 @@
-// Package account implements operators' writes to customers: plans, blocks, overrides, top-ups and erasures. It validates a write, applies
-// it in memory, and returns once the write is durable.
+// Package account implements operators' writes to customers: plans, blocks, overrides, top-ups and
+// erasures. It validates a write, applies it in memory, and returns once the write is durable.
 //
 //	service.go  the Service, and the steps common to all writes
 //	versions.go the features that the members' releases support
@@ -43,8 +43,8 @@ type Service struct {
 	Customers    *plan.Customers
 	Reservations *reserve.Reservations
 
-	// The following fields are nil if the Service runs outside a node. Writes then stay in memory, and only writes that older nodes
-	// understand are accepted.
+	// The following fields are nil if the Service runs outside a node. Writes then stay in memory,
+	// and only writes that older nodes understand are accepted.
 	Commit        durable.Commit
 	Members       func() []gossip.Member
 	VersionKnown  func(gossip.Member) bool
@@ -58,9 +58,10 @@ type Service struct {
 	finished atomic.Uint64 // see FinishErasures
 }
 
-// InOneSet calls the function read, and repeats the call if the limits were reloaded meanwhile, so that all lookups in one call see the same limits. The
-// function must have no side effects. Reloads are rare, and retrying avoids passing the set of limits to every helper. Decisions cannot be retried because
-// they change buckets, so they use decision.Request.Set instead.
+// InOneSet calls the function read, and repeats the call if the limits were reloaded meanwhile, so
+// that all lookups in one call see the same limits. The function must have no side effects. Reloads
+// are rare, and retrying avoids passing the set of limits to every helper. Decisions cannot be
+// retried because they change buckets, so they use decision.Request.Set instead.
 func InOneSet[T any](l *limiter.Limiter, read func() (T, error)) (T, error) {
 	for {
 		before := l.InForce().Set
@@ -74,7 +75,8 @@ func InOneSet[T any](l *limiter.Limiter, read func() (T, error)) (T, error) {
 // expireEvery is how often Run removes expired tombstones and grants.
 const expireEvery = 10 * time.Minute
 
-// Run discards the data of customers that other nodes have erased, and forgets what has expired, until ctx ends.
+// Run discards the data of customers that other nodes have erased, and forgets what has expired,
+// until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	for !s.Limiter.CaughtUp() { // the limits are not known before that
 		if !delay.Sleep(ctx, 100*time.Millisecond) {
@@ -95,8 +97,9 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// awaitStart waits up to two seconds for a starting node to catch up, and otherwise returns a 503 error. Until then, the node lacks the
-// buckets that a plan downgrade must adjust, the grants that identify a retried top-up, and the cluster's time.
+// awaitStart waits up to two seconds for a starting node to catch up, and otherwise returns a 503
+// error. Until then, the node lacks the buckets that a plan downgrade must adjust, the grants that
+// identify a retried top-up, and the cluster's time.
 func (s *Service) awaitStart(ctx context.Context) error {
 	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
 		return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
@@ -105,7 +108,8 @@ func (s *Service) awaitStart(ctx context.Context) error {
 	return nil
 }
 
-// AwaitStart exports awaitStart for callers that read state before they write. It is not a method, because that would make it part of the public API.
+// AwaitStart exports awaitStart for callers that read state before they write. It is not a method,
+// because that would make it part of the public API.
 func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
 // waitUntil polls the given function, and reports whether it returns true within two seconds.

@@ -20,7 +20,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// retryFor is the minimum time for which the record of a top-up (a grant) is kept, so that a retried top-up counts only once. The API promises one week.
+// retryFor is the minimum time for which the record of a top-up (a grant) is kept, so that a
+// retried top-up counts only once. The API promises one week.
 const retryFor = 8 * 24 * time.Hour
 
 // TopUp is a request to raise the capacity of a quota for one key until the current window ends.
@@ -31,9 +32,9 @@ type TopUp struct {
 	Set        *limit.InForce // the limits under which Key and Tokens were parsed; nil if they are valid under any limits
 }
 
-// ErrReloaded means that the limits were reloaded after TopUp.Set was read. Nothing was granted, and the caller must parse the request
-// again. A top-up may wait for the node to start and for other writes, and must not be applied to a key or a window that became obsolete
-// meanwhile.
+// ErrReloaded means that the limits were reloaded after TopUp.Set was read. Nothing was granted,
+// and the caller must parse the request again. A top-up may wait for the node to start and for
+// other writes, and must not be applied to a key or a window that became obsolete meanwhile.
 var ErrReloaded = errors.New("the limits have changed")
 
 // Granted is the outcome of a top-up or a revocation.
@@ -47,8 +48,8 @@ type Granted struct {
 	DebtPaid   float64 // the part of Tokens that covers earlier usage
 }
 
-// TopUp grants a top-up, unless one with the same ID already exists. It makes the grant durable in both cases, because the first attempt may
-// have failed to do so.
+// TopUp grants a top-up, unless one with the same ID already exists. It makes the grant durable in
+// both cases, because the first attempt may have failed to do so.
 func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	if len(t.ID) > ledger.MaxGrantID {
 		return Granted{}, api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(t.ID), ledger.MaxGrantID)
@@ -56,7 +57,8 @@ func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	return s.writeGrant(ctx, GrantWrite{TopUp: t})
 }
 
-// Revoke cancels a grant. Tokens of the grant that were already used become a debt. t.Tokens is ignored.
+// Revoke cancels a grant. Tokens of the grant that were already used become a debt. t.Tokens is
+// ignored.
 func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
 	return s.writeGrant(ctx, GrantWrite{TopUp: t, Revoke: true})
 }
@@ -93,7 +95,8 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	return out, err
 }
 
-// checkNoAllowance applies this node's compatibility level to a new top-up. It is not a part of decide, which the leader also runs for its peers.
+// checkNoAllowance applies this node's compatibility level to a new top-up. It is not a part of
+// decide, which the leader also runs for its peers.
 func (s *Service) checkNoAllowance(g *GrantWrite) error {
 	l := cmp.Or(g.Set, s.Limiter.InForce()).Find(g.Limit)
 	_, isRetry := s.Customers.Grant(ledger.GrantName{Limit: g.Limit, Key: g.Key, ID: g.ID})
@@ -141,7 +144,8 @@ type grantDecision struct {
 	isMuted bool          // earlier webhooks would suppress new ones; see markersCover
 }
 
-// decide validates a write against this node's grants and returns the changes to make. It modifies nothing.
+// decide validates a write against this node's grants and returns the changes to make. It modifies
+// nothing.
 func (s *Service) decide(w GrantWrite) (d grantDecision, err error) {
 	d.name = ledger.GrantName{Limit: w.Limit, Key: w.Key, ID: cmp.Or(w.ID, rand.Text())}
 	g, known := s.Customers.Grant(d.name)
@@ -183,17 +187,20 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }
 
-// unmute runs after a top-up has been written. A bucket has markers that record which webhooks were sent, so that none is repeated. If they would suppress
-// the webhooks for the new capacity, unmute clears them.
+// unmute runs after a top-up has been written. A bucket has markers that record which webhooks were
+// sent, so that none is repeated. If they would suppress the webhooks for the new capacity, unmute
+// clears them.
 func (s *Service) unmute(d *grantDecision) {
 	if d.isMuted {
 		limiter.StartEpoch(s.Limiter, d.quota, d.name.Key)
 	}
 }
 
-// markersCover reports whether a bucket's markers would suppress quota.exhausted or all warn_at events after a top-up. A marker records the highest level
-// at which a webhook was sent, and suppresses the same event up to that level. That matters if the capacity was higher earlier. The warnings of a lifetime
-// quota are ignored, because their marker is meant to stay in effect across purchases.
+// markersCover reports whether a bucket's markers would suppress quota.exhausted or all warn_at
+// events after a top-up. A marker records the highest level at which a webhook was sent, and
+// suppresses the same event up to that level. That matters if the capacity was higher earlier. The
+// warnings of a lifetime quota are ignored, because their marker is meant to stay in effect across
+// purchases.
 func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli) bool {
 	l, b := s.Limiter.CopyBucket(quota, key)
 	if l == nil || l.Unlimited {
@@ -211,8 +218,8 @@ func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli)
 	return percent > 0 && l.Window != crdt.Lifetime && warned > (before*percent/100).Whole() && warned >= (after*percent/100).Whole()
 }
 
-// conflict returns the error for a top-up that reuses the ID of g with a different amount. If this node has no majority, the error is
-// retryable, because the node may have missed an erasure of g.
+// conflict returns the error for a top-up that reuses the ID of g with a different amount. If this
+// node has no majority, the error is retryable, because the node may have missed an erasure of g.
 func (s *Service) conflict(g *ledger.Grant) error {
 	used := fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens", g.Amount.Whole())
 	if s.LacksMajority != nil && s.LacksMajority() {
@@ -238,12 +245,14 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	return g
 }
 
-// repeat returns a new copy of the top-up g that records a retry, or nil if none should be stored. Copies of a top-up count only once. The copy matters if
-// the customer was erased without this node's knowledge: the request is then a new top-up, and the copy survives because it is newer than the erasure. If
-// there was no erasure, a revoked top-up stays revoked.
+// repeat returns a new copy of the top-up g that records a retry, or nil if none should be stored.
+// Copies of a top-up count only once. The copy matters if the customer was erased without this
+// node's knowledge: the request is then a new top-up, and the copy survives because it is newer
+// than the erasure. If there was no erasure, a revoked top-up stays revoked.
 func (s *Service) repeat(g *ledger.Grant) *ledger.Grant {
 	l := s.Limiter.Find(g.Limit)
-	// An edit may have made the current window start before that of g. A copy would then move the top-up into the current window.
+	// An edit may have made the current window start before that of g. A copy would then move the
+	// top-up into the current window.
 	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window {
 		return nil
 	}

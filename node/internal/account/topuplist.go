@@ -15,8 +15,9 @@ const (
 	latestTopUps  = 10
 )
 
-// TopUpsAfter returns the next page of a key's top-ups. The parameter after is the cursor: the last ID of the previous page. Top-ups are ordered by ID
-// rather than by time, because a retry changes a top-up's time and would move it relative to the cursor.
+// TopUpsAfter returns the next page of a key's top-ups. The parameter after is the cursor: the last
+// ID of the previous page. Top-ups are ordered by ID rather than by time, because a retry changes a
+// top-up's time and would move it relative to the cursor.
 func TopUpsAfter(s *Service, l *limit.Limit, key, after string) api.TopUps {
 	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.ID <= after })
 	slices.SortFunc(all, func(a, b api.TopUp) int { return strings.Compare(a.ID, b.ID) })

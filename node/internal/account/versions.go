@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// errVersionUnknown aborts the first attempt of a write whose format depends on a member whose version is not known yet. Nothing has been changed.
+// errVersionUnknown aborts the first attempt of a write whose format depends on a member whose
+// version is not known yet. Nothing has been changed.
 var errVersionUnknown = errors.New("account: the version of a member is not known")
 
 // versions is a snapshot of the members that do not support plan.Records, or might not.
@@ -24,7 +25,8 @@ type versions struct {
 	noExpiry []string // members that support plan.Records, but not overrides with an expiry
 }
 
-// withExpiringOverrides returns a copy of v in which members that do not support overrides with an expiry also count as older.
+// withExpiringOverrides returns a copy of v in which members that do not support overrides with an
+// expiry also count as older.
 func (v versions) withExpiringOverrides() versions {
 	v.older = slices.Concat(v.older, v.noExpiry)
 	return v
@@ -48,8 +50,8 @@ func (s *Service) versions() (v versions) {
 	return v
 }
 
-// upgraded reports whether a write can use plan.Records instead of the format of older nodes. It returns errVersionUnknown if the answer
-// depends on a member whose version is unknown.
+// upgraded reports whether a write can use plan.Records instead of the format of older nodes. It
+// returns errVersionUnknown if the answer depends on a member whose version is unknown.
 func (v versions) upgraded() (bool, error) {
 	switch {
 	case v.noNode || v.older != nil:
@@ -60,7 +62,8 @@ func (v versions) upgraded() (bool, error) {
 	return true, nil
 }
 
-// require returns an error that names the feature unless all members support it. Older members would ignore the write.
+// require returns an error that names the feature unless all members support it. Older members
+// would ignore the write.
 func (v versions) require(feature string) error {
 	switch upgraded, err := v.upgraded(); {
 	case upgraded || err != nil:
@@ -73,8 +76,9 @@ func (v versions) require(feature string) error {
 			"upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
 }
 
-// withVersions passes the members' versions to the function try. If that returns errVersionUnknown, withVersions waits up to two seconds for the missing
-// versions and calls it again. If they are still unknown, it returns a 503 error.
+// withVersions passes the members' versions to the function try. If that returns errVersionUnknown,
+// withVersions waits up to two seconds for the missing versions and calls it again. If they are
+// still unknown, it returns a 503 error.
 func (s *Service) withVersions(ctx context.Context, try func(versions) error) error {
 	v := s.versions()
 	if err := try(v); !errors.Is(err, errVersionUnknown) {

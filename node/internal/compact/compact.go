@@ -1,7 +1,9 @@
-// Package compact stores finished records of reservations in little memory, and finds them by their IDs.
+// Package compact stores finished records of reservations in little memory, and finds them by their
+// IDs.
 //
-// A call is the records, or parts, of one request or reservation that count against the same budget. It is encoded as one string, which never leaves
-// this process. Numbers are signed varints, and a text is a length followed by its bytes:
+// A call is the records, or parts, of one request or reservation that count against the same
+// budget. It is encoded as one string, which never leaves this process. Numbers are signed varints,
+// and a text is a length followed by its bytes:
 //
 //	call: ┌ family 20 │ budget 1 │ time │ key: text │ parts… ┐
 //	part: ┌ place │ shape# │ body: text ┐
@@ -42,7 +44,8 @@ type Header struct {
 	parts  Cursor
 }
 
-// Add stores a part, and returns the number of its call. h is either new, or the result of Find since the last change.
+// Add stores a part, and returns the number of its call. h is either new, or the result of Find
+// since the last change.
 func (c *Calls[F]) Add(h *Header, place uint32, s *Shape[F], body []byte) uint32 {
 	number := h.Number
 	if number == 0 {
@@ -70,7 +73,8 @@ func (c *Calls[F]) Read(number, place uint32) (h Header, s *Shape[F], body Curso
 	return h, c.shapes.at(p.shape), p.body
 }
 
-// Remove removes the part that Read has just returned with h. Removing a call's last part removes the call.
+// Remove removes the part that Read has just returned with h. Removing a call's last part removes
+// the call.
 func (c *Calls[F]) Remove(h *Header, place uint32) (wasLast bool) {
 	p := h.part(place)
 	if mask := c.shapes.at(p.shape).Mask; mask != (Hash{}) {

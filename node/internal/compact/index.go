@@ -5,8 +5,8 @@ import (
 	"iter"
 )
 
-// This file has the containers that Calls uses. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage
-// collector does not follow. Their zero values are empty.
+// This file has the containers that Calls uses. They refer to values by 32-bit numbers, which are
+// smaller than pointers, and which the garbage collector does not follow. Their zero values are empty.
 
 // numbered stores values under numbers above 0, and reuses the numbers of removed values.
 type numbered[T any] struct {
@@ -33,7 +33,8 @@ func (n *numbered[T]) remove(number uint32) {
 	n.free = append(n.free, number)
 }
 
-// dictionary gives equal values the same number, and keeps each until it has been removed as often as it was added.
+// dictionary gives equal values the same number, and keeps each until it has been removed as often
+// as it was added.
 type dictionary[T comparable] struct {
 	numbers map[T]uint32
 	entries numbered[entry[T]]
@@ -74,8 +75,9 @@ func (d *dictionary[T]) remove(number uint32) {
 	}
 }
 
-// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each Hash, so callers must check what it returns. It is split
-// into many tables, so that growing one of them causes only a short pause.
+// index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each Hash, so
+// callers must check what it returns. It is split into many tables, so that growing one of them
+// causes only a short pause.
 type index [128]table
 
 // table uses linear probing, so an operation usually misses the CPU's cache only once.
@@ -138,7 +140,8 @@ func (x *index) remove(h Hash, number uint32) {
 		}
 	}
 	for i := t.next(gap); t.cells[i].number != 0; i = t.next(i) {
-		// Move the cell into the gap if a search for it would pass the gap. The distances are unsigned, because searches wrap around.
+		// Move the cell into the gap if a search for it would pass the gap. The distances are
+		// unsigned, because searches wrap around.
 		if uint(i-t.home(t.cells[i].tag)) >= uint(i-gap) {
 			t.cells[gap], gap = t.cells[i], i
 		}

@@ -6,8 +6,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Counts reports whether a node would count a logged request in the limit of asks[i], which has count_when. asks have been decided together. status is
-// that of the response, or 0 if it is unknown, in which case needsStatus reports whether the answer depends on it.
+// Counts reports whether a node would count a logged request in the limit of asks[i], which has
+// count_when. asks have been decided together. status is that of the response, or 0 if it is
+// unknown, in which case needsStatus reports whether the answer depends on it.
 func Counts(req *Request, asks []limiter.Ask, i, status int) (counts, needsStatus bool) {
 	res := Result{n: len(asks), many: asks, one: [1]limiter.Ask{asks[0]}}
 	res.conclude(!slices.ContainsFunc(asks, func(a limiter.Ask) bool { return !a.Allowed }))

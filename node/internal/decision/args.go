@@ -16,8 +16,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Args are named arguments as text: the parameters of an HTTP request, or the NAME=VALUE words of a Redis command. Names are
-// case-insensitive.
+// Args are named arguments as text: the parameters of an HTTP request, or the NAME=VALUE words of a
+// Redis command. Names are case-insensitive.
 type Args []Arg
 
 // Arg is one of Args.
@@ -56,7 +56,8 @@ func (args *Args) Add(name, value string) error {
 	return nil
 }
 
-// Only returns an error if an argument is not in names. kind is the word for an argument in the error message, such as "parameter".
+// Only returns an error if an argument is not in names. kind is the word for an argument in the
+// error message, such as "parameter".
 func (args Args) Only(kind string, names []string) error { return args.only(kind, names, api.Redact) }
 
 func (args Args) only(kind string, names []string, show func(string) string) error {
@@ -113,7 +114,8 @@ func appendAmountNames(names []string, limits []*limiter.Limit) []string {
 	return names
 }
 
-// ParseTokens parses a whole number of tokens in the range [least, crdt.MaxUsed]. The parameter name identifies the argument in the error message.
+// ParseTokens parses a whole number of tokens in the range [least, crdt.MaxUsed]. The parameter
+// name identifies the argument in the error message.
 func ParseTokens(name, text string, least int64) (int64, error) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
@@ -148,8 +150,8 @@ func (s *Service) AmountNames(req *Request) []string {
 // ArgNames returns the arguments that Parse accepts for a request.
 func (s *Service) ArgNames(req *Request) []string { return s.argNames(req, make([]string, 0, 8)) }
 
-// argNames implements ArgNames, using the memory of the empty slice names. It is a separate function so that ArgNames is inlined, which keeps that
-// memory on the caller's stack.
+// argNames implements ArgNames, using the memory of the empty slice names. It is a separate
+// function so that ArgNames is inlined, which keeps that memory on the caller's stack.
 func (s *Service) argNames(req *Request, names []string) []string {
 	limits := s.Limits(req)
 	if req.Key == "" && req.Source == nil {
@@ -172,8 +174,9 @@ func (s *Service) argNames(req *Request, names []string) []string {
 	return names
 }
 
-// Parse fills in a request from args. The request must have its Op and Name, and may have its Key. Unknown arguments are rejected, because ignoring a
-// misspelled cost would let too much traffic through.
+// Parse fills in a request from args. The request must have its Op and Name, and may have its Key.
+// Unknown arguments are rejected, because ignoring a misspelled cost would let too much traffic
+// through.
 func (s *Service) Parse(req *Request, args Args) (err error) {
 	limits := s.Limits(req)
 	if len(args) == 0 || limits == nil { // Do reports an unknown limit, which is the more useful error
@@ -223,7 +226,8 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 	return nil
 }
 
-// explainUnknownArg returns the error to report for an unknown argument. err is the error from Args.Only.
+// explainUnknownArg returns the error to report for an unknown argument. err is the error from
+// Args.Only.
 func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	limits := s.Limits(req)
 	if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
@@ -231,15 +235,17 @@ func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	}
 	keys := appendKeyNames(nil, limits)
 	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-		// The request has no key, so the unknown argument may be a key that contains "=", such as a=b. Released command lines detect that case by an error
-		// message that begins with the whole name and a colon, so do not redact the name.
+		// The request has no key, so the unknown argument may be a key that contains "=", such as
+		// a=b. Released command lines detect that case by an error message that begins with the
+		// whole name and a colon, so do not redact the name.
 		return args.only("parameter", s.ArgNames(req), strings.Clone)
 	}
 	return err
 }
 
-// leastCost returns the smallest valid cost, which is normally 1. It is 0 for a charge, whose request may have been counted already, for a take by
-// middleware, and for the estimate of a reservation. In the reservation of a group, the cost counts requests and is not an estimate.
+// leastCost returns the smallest valid cost, which is normally 1. It is 0 for a charge, whose
+// request may have been counted already, for a take by middleware, and for the estimate of a
+// reservation. In the reservation of a group, the cost counts requests and is not an estimate.
 func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 	if req.Op == Charge || req.mayBeFree() || req.Op == Reserve && !isGroup(req, limits) {
 		return 0
@@ -247,8 +253,8 @@ func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 	return 1
 }
 
-// ParseWords is like ParseKeyed for the words of a command, such as org=acme tokens=900. A word is read as NAME=VALUE only if the name is known.
-// Otherwise the whole word is the customer's key.
+// ParseWords is like ParseKeyed for the words of a command, such as org=acme tokens=900. A word is
+// read as NAME=VALUE only if the name is known. Otherwise the whole word is the customer's key.
 func (s *Service) ParseWords(req *Request, words []string) error {
 	if s.Limits(req) == nil {
 		return s.notALimit(req)

@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A limit with count_when takes nothing when a request is decided. Prepare marks the asks whose condition the request matches. They are counted
-// after the decision, or when the response is observed.
+// A limit with count_when takes nothing when a request is decided. Prepare marks the asks whose
+// condition the request matches. They are counted after the decision, or when the response is observed.
 
 func isBan(l *limiter.Limit) bool { return l.CountWhen != nil }
 
@@ -23,7 +23,8 @@ type KeyGuesser interface {
 	IsGuess(l *limiter.Limit, bucket string) bool
 }
 
-// skipsBans reports whether the request leaves out the limits with count_when. A group's charge or credit does, or a success would cancel a guess.
+// skipsBans reports whether the request leaves out the limits with count_when. A group's charge or
+// credit does, or a success would cancel a guess.
 func (req *Request) skipsBans(limits []*limiter.Limit) bool {
 	return (req.Op == Charge || req.Op == Credit) && isGroup(req, limits)
 }
@@ -43,7 +44,8 @@ func (req *Request) markCounting(res *Result) {
 	}
 }
 
-// count counts a decided request in the limits that count allowed requests or denials. A retry with an idempotency key has been counted before.
+// count counts a decided request in the limits that count allowed requests or denials. A retry with
+// an idempotency key has been counted before.
 func (s *Service) count(res *Result) {
 	if res.counting == 0 || res.Key == KeyAgain {
 		return
@@ -69,8 +71,8 @@ func (r *Result) matches(c *crdt.CountWhen) bool {
 		slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return isUsedUp(&a) && slices.Contains(c.DeniedBy, a.Limit.Name) })
 }
 
-// isUsedUp reports whether an ask was denied because its own key has used up the limit. That excludes an overflow bucket, and tokens that a partition
-// withholds.
+// isUsedUp reports whether an ask was denied because its own key has used up the limit. That
+// excludes an overflow bucket, and tokens that a partition withholds.
 func isUsedUp(a *limiter.Ask) bool {
 	lacksTokens := crdt.Milli(max(1, a.Cost))*crdt.Token > a.Level+a.Limit.Withheld
 	return ReasonOf(a) == api.ReasonRateLimited && !a.Shared && (a.LockedFor > 0 || lacksTokens)
@@ -83,7 +85,8 @@ type Watch struct {
 	cause denials.Cause
 }
 
-// Watches returns the buckets that may count the response to an allowed request, or nil. The result stays valid when r is reused.
+// Watches returns the buckets that may count the response to an allowed request, or nil. The result
+// stays valid when r is reused.
 func Watches(s *Service, r *Result) (all []Watch) {
 	r.eachWatch(func(a *limiter.Ask) {
 		cause := private.Of(s.Limiter).Denials().Keep(denials.Cause{Request: r.request})
@@ -92,7 +95,8 @@ func Watches(s *Service, r *Result) (all []Watch) {
 	return all
 }
 
-// AppendStatuses appends the statuses with which the response to an allowed request may count, each once.
+// AppendStatuses appends the statuses with which the response to an allowed request may count, each
+// once.
 func AppendStatuses(statuses []string, r *Result) []string {
 	r.eachWatch(func(a *limiter.Ask) { statuses = appendNew(statuses, a.Limit.CountWhen.Statuses...) })
 	return statuses
@@ -122,8 +126,8 @@ func (s *Service) Report(watches []Watch, status int) (counted int) {
 	return counted
 }
 
-// Observe counts the response to a request that was decided earlier, and returns how many buckets have counted it. req is that request. A limit whose key
-// a described request lacks is skipped.
+// Observe counts the response to a request that was decided earlier, and returns how many buckets
+// have counted it. req is that request. A limit whose key a described request lacks is skipped.
 func (s *Service) Observe(req *Request, status int) (counted int, err error) {
 	limits := s.Limits(req)
 	if limits == nil {

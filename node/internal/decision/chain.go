@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// charge executes a charge without an idempotency key. If the charge reaches a strict quota of a chain, the leader has to split it among the quotas,
-// and the charge gets a random idempotency key. If the leader does not respond, this node records the charge itself, and the key keeps it from
+// charge executes a charge without an idempotency key. If the charge reaches a strict quota of a
+// chain, the leader has to split it among the quotas, and the charge gets a random idempotency key.
+// If the leader does not respond, this node records the charge itself, and the key keeps it from
 // counting twice.
 func (s *Service) charge(req *Request, res *Result) error {
 	if s.ChargeReachesStrict(res) && res.Key == NoKey {
@@ -30,14 +31,14 @@ func (s *Service) charge(req *Request, res *Result) error {
 	return nil
 }
 
-// ChargeReachesStrict reports whether a prepared charge reaches a strict quota of a spending chain. The leader has to split such a charge among the
-// quotas, so use Execute for it, not ChargeHere.
+// ChargeReachesStrict reports whether a prepared charge reaches a strict quota of a spending chain.
+// The leader has to split such a charge among the quotas, so use Execute for it, not ChargeHere.
 func (s *Service) ChargeReachesStrict(res *Result) bool {
 	return slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return limiter.ChargeReachesStrict(s.Limiter, &a) })
 }
 
-// checkRefund rejects the refund of a spending chain that has no idempotency key, because only the key's record says which quota has paid. A guess
-// could turn an allowance into credits.
+// checkRefund rejects the refund of a spending chain that has no idempotency key, because only the
+// key's record says which quota has paid. A guess could turn an allowance into credits.
 func checkRefund(taken []limiter.Ask) error {
 	for i := range taken {
 		if a := &taken[i]; a.IsChain() {
@@ -48,7 +49,8 @@ func checkRefund(taken []limiter.Ask) error {
 	return nil
 }
 
-// sumChains replaces the first quota's usage, debt and level in a refreshed result by the totals of its whole chain.
+// sumChains replaces the first quota's usage, debt and level in a refreshed result by the totals of
+// its whole chain.
 func (s *Service) sumChains(res *Result) {
 	asks := res.Asks()
 	for i := range asks {

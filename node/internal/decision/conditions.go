@@ -13,12 +13,14 @@ import (
 // Attributes is what a front end knows about the HTTP request that is being limited.
 type Attributes = match.Attributes
 
-// hasConditions reports whether a limit has conditions that have to be checked against this request's attributes.
+// hasConditions reports whether a limit has conditions that have to be checked against this
+// request's attributes.
 func (req *Request) hasConditions(l *limiter.Limit) bool {
 	return l.Rule != nil && req.Attributes != nil
 }
 
-// applying returns the limits whose conditions select the request. The result may use the slice room as its storage.
+// applying returns the limits whose conditions select the request. The result may use the slice
+// room as its storage.
 func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
 	if !req.Preflight && !slices.ContainsFunc(limits, req.hasConditions) {
 		return limits
@@ -43,13 +45,15 @@ func (r *Result) Skipped() bool { return r.n == 0 }
 // noLimit stands in for the tightest limit of a skipped request. It has no name and no capacity.
 var noLimit = new(limiter.Limit)
 
-// KeyError means that a limit applies, but the request lacks its key, repeats it, or has an invalid one. The client of the limited request
-// can cause this error at will, so it must never be a reason to fail open.
+// KeyError means that a limit applies, but the request lacks its key, repeats it, or has an invalid
+// one. The client of the limited request can cause this error at will, so it must never be a reason
+// to fail open.
 type KeyError struct{ error }
 
 func (e *KeyError) Unwrap() error { return e.error }
 
-// keyError marks a bad request as a KeyError if the request has attributes. It returns other errors unchanged.
+// keyError marks a bad request as a KeyError if the request has attributes. It returns other errors
+// unchanged.
 func (req *Request) keyError(err error) error {
 	if err == nil || req.Attributes == nil {
 		return err

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// price sets the cost of an ask, which is the request's take from one limit. It also applies the capacity and rate that the caller has supplied, if any.
+// price sets the cost of an ask, which is the request's take from one limit. It also applies the
+// capacity and rate that the caller has supplied, if any.
 func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	if a.Limit.Shadow { // resolve has already checked the enforced limits
 		if err := a.Limit.Unsupported(); err != nil {
@@ -27,7 +28,8 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	return err
 }
 
-// size gives an ask's limit the capacity and rate that the caller supplied. Each rate has its own bucket, so it also adds the rate to the ask's key.
+// size gives an ask's limit the capacity and rate that the caller supplied. Each rate has its own
+// bucket, so it also adds the rate to the ask's key.
 func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
 	customer := a.Key
 	l := a.Limit.Clamped(limit.Size{Capacity: crdt.MaxCapacity})
@@ -52,8 +54,9 @@ func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
 	return nil
 }
 
-// needsSize rejects a read that gives no size if the customer has used tokens at a rate other than the limit's maximum. Each rate has its own bucket,
-// so the read would show the bucket of the maximum rate, which would wrongly look unused.
+// needsSize rejects a read that gives no size if the customer has used tokens at a rate other than
+// the limit's maximum. Each rate has its own bucket, so the read would show the bucket of the
+// maximum rate, which would wrongly look unused.
 func (s *Service) needsSize(largest *limiter.Limit, customer string) error {
 	for _, rate := range largest.Rates() {
 		l := largest.Clamped(limit.Size{Capacity: largest.Capacity, Rate: rate})
@@ -96,7 +99,8 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.Cost, nil
 	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read || req.maySkip(l):
 		return 0, nil
-	// If the group has only one enforced limit, the cost is that limit's amount. Adding shadow limits or bans to a group thus does not break its callers.
+	// If the group has only one enforced limit, the cost is that limit's amount. Adding shadow
+	// limits or bans to a group thus does not break its callers.
 	case req.HasCost && len(slices.DeleteFunc(slices.Clone(enforced(req.Set.Named(req.Name), nil)), isBan)) == 1:
 		return req.Cost, nil
 	}

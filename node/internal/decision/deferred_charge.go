@@ -7,15 +7,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed without a leader. Their responses say whether
-// the usage is in the log.
+// A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed
+// without a leader. Their responses say whether the usage is in the log.
 
-// Applied returns the value of the response field "applied". For a charge on a strict limit, or a strict take of an unlimited customer, it says whether
-// the usage is committed to the Raft log. It is nil for all other requests.
+// Applied returns the value of the response field "applied". For a charge on a strict limit, or a
+// strict take of an unlimited customer, it says whether the usage is committed to the Raft log. It
+// is nil for all other requests.
 func Applied(res *Result) *bool { return res.applied }
 
-// unpaidRecords gives access to unpaid usage, which a node has accepted but the leader of strict limits has yet to charge. It is implemented in
-// reserve/strict_deferred_usage.go.
+// unpaidRecords gives access to unpaid usage, which a node has accepted but the leader of strict
+// limits has yet to charge. It is implemented in reserve/strict_deferred_usage.go.
 type unpaidRecords interface {
 	IsUnpaid(op *limiter.Operation) bool
 	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket
@@ -24,8 +25,8 @@ type unpaidRecords interface {
 
 func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations).(unpaidRecords) }
 
-// KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups, a lockout, or usage that the leader of strict limits
-// has yet to charge.
+// KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups,
+// a lockout, or usage that the leader of strict limits has yet to charge.
 func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	keys := append(s.Limiter.IdleGrantees(l), limiter.IdleLockouts(s.Limiter, l)...)
 	if !l.InFlight && s.Reservations != nil {
@@ -35,7 +36,8 @@ func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	return slices.Compact(keys)
 }
 
-// noteApplied sets res.applied for an operation with an idempotency key, if it is a strict charge or the strict take of an unlimited customer.
+// noteApplied sets res.applied for an operation with an idempotency key, if it is a strict charge
+// or the strict take of an unlimited customer.
 func (s *Service) noteApplied(op *limiter.Operation, res *Result) {
 	if !op.Allowed || !s.Limiter.HasStrict() {
 		return
@@ -46,7 +48,8 @@ func (s *Service) noteApplied(op *limiter.Operation, res *Result) {
 	}
 }
 
-// unlimitedBuckets returns the strict buckets that have counted a take, although they have no cap for its customer.
+// unlimitedBuckets returns the strict buckets that have counted a take, although they have no cap
+// for its customer.
 func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
 	asks := res.Asks()
 	for i := range asks {
@@ -57,9 +60,11 @@ func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
 	return buckets
 }
 
-// commitUnlimited commits strict takes of unlimited customers to the Raft log, and records in each Result.applied whether that succeeded. It handles the
-// takes without an idempotency key, which this node has already counted. It sends the leader the buckets rather than the takes, because merging a bucket
-// twice is harmless. If a forwarded take got no response, this node could not tell whether to count it or to drop it.
+// commitUnlimited commits strict takes of unlimited customers to the Raft log, and records in each
+// Result.applied whether that succeeded. It handles the takes without an idempotency key, which
+// this node has already counted. It sends the leader the buckets rather than the takes, because
+// merging a bucket twice is harmless. If a forwarded take got no response, this node could not tell
+// whether to count it or to drop it.
 func (s *Service) commitUnlimited(takes ...*Result) {
 	if !s.Limiter.HasStrict() {
 		return

@@ -10,15 +10,16 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Do, TakeAll and TakeEach write to the denial log. Execute does not, because the node that runs a queue calls it for requests that other nodes have
-// received, and those nodes log the denials.
+// Do, TakeAll and TakeEach write to the denial log. Execute does not, because the node that runs a
+// queue calls it for requests that other nodes have received, and those nodes log the denials.
 
 // LogDenials adds the final result of a take or a reservation to the denial log.
 func LogDenials(s *Service, res *Result) {
 	limiter.LogDenials(s.Limiter, res.Asks(), func(int) denials.Request { return res.request })
 }
 
-// logDenialsOfAll is like LogDenials for takes that were decided together. The parameter all is Join(parts).
+// logDenialsOfAll is like LogDenials for takes that were decided together. The parameter all is
+// Join(parts).
 func (s *Service) logDenialsOfAll(all *Result, parts []Result) {
 	limiter.LogDenials(s.Limiter, all.Asks(), func(ask int) denials.Request {
 		i := 0

@@ -9,11 +9,11 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The queues of waiting requests use this file to inspect a request before they execute it. Nothing here takes tokens, counts a denial or starts a
-// lockout.
+// The queues of waiting requests use this file to inspect a request before they execute it. Nothing
+// here takes tokens, counts a denial or starts a lockout.
 
-// Forecast returns how long a prepared ask has to wait, or 0 if it fits now. The parameter ahead is the number of tokens that other requests will use
-// first, and may be negative.
+// Forecast returns how long a prepared ask has to wait, or 0 if it fits now. The parameter ahead is
+// the number of tokens that other requests will use first, and may be negative.
 func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	if a.Exempt {
 		return 0
@@ -41,8 +41,8 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	return max(time.Millisecond, a.ResetAfter)
 }
 
-// Refundable returns the number of tokens that reservations may still give back to an ask's bucket or chain. That includes settlements whose refund
-// has not been applied yet.
+// Refundable returns the number of tokens that reservations may still give back to an ask's bucket
+// or chain. That includes settlements whose refund has not been applied yet.
 func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	if a.Limit.InFlight {
 		return s.Reservations.Reserved(a.Limit, a.Key)
@@ -60,7 +60,8 @@ func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	return tokens
 }
 
-// Postpone turns a prepared result into a denial. The parameter by is the index of the ask that denies, and wait is the time until a retry.
+// Postpone turns a prepared result into a denial. The parameter by is the index of the ask that
+// denies, and wait is the time until a retry.
 func Postpone(s *Service, res *Result, by int, wait time.Duration) {
 	res.allow()
 	s.Refresh(res)
@@ -72,10 +73,12 @@ func Postpone(s *Service, res *Result, by int, wait time.Duration) {
 	res.Allowed, res.Reason = false, api.ReasonRateLimited
 }
 
-// Identify returns the hash that identifies a prepared request with an idempotency key. All retries of the request have the same hash.
+// Identify returns the hash that identifies a prepared request with an idempotency key. All retries
+// of the request have the same hash.
 func Identify(req *Request, res *Result) [12]byte { return req.hash(res.Asks()) }
 
-// IsRetry reports whether this node has a record of an earlier attempt of a prepared request with an idempotency key.
+// IsRetry reports whether this node has a record of an earlier attempt of a prepared request with
+// an idempotency key.
 func IsRetry(s *Service, req *Request, res *Result) bool {
 	op := limiter.Operation{Asks: res.Asks(), Key: Identify(req, res)}
 	if op.Asks[0].Limit.Name != req.Name {

@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// acceptsHashes reports whether the request may name the customer by the hash of a secret key: see key.HashPrefix. Top-ups, resets and plain reads
-// may. A read with a cost may not, because it checks whether a take would be allowed.
+// acceptsHashes reports whether the request may name the customer by the hash of a secret key: see
+// key.HashPrefix. Top-ups, resets and plain reads may. A read with a cost may not, because it
+// checks whether a take would be allowed.
 func (req *Request) acceptsHashes() bool {
 	isPlainRead := req.Op == Read && !req.HasCost
 	return req.Source == nil && (req.Op == TopUp || req.Op == Reset || isPlainRead)
@@ -46,7 +47,8 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 	return k, err
 }
 
-// noteSecrets sets the flags behind AssumedSecret and UnusedSecret, if a value that looks like a hash was read as a secret and hashed into k.
+// noteSecrets sets the flags behind AssumedSecret and UnusedSecret, if a value that looks like a
+// hash was read as a secret and hashed into k.
 func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values []string) {
 	counted := k.Parts()
 	for i, part := range key.Parts(l.KeySpec) {
@@ -57,16 +59,18 @@ func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values 
 	}
 }
 
-// UnusedSecret reports whether a value that looks like a hash was read as a secret that no request has used yet. The retry of a top-up needs it in
-// place of AssumedSecret, which is false once the first attempt has made the customer known.
+// UnusedSecret reports whether a value that looks like a hash was read as a secret that no request
+// has used yet. The retry of a top-up needs it in place of AssumedSecret, which is false once the
+// first attempt has made the customer known.
 func UnusedSecret(res *Result) bool { return res.unusedSecret }
 
-// AssumedSecret reports whether a value that looks like a hash was read as a secret only because it matches no known customer either as a hash or as
-// a secret. It is a function because a method of Result would be part of the public API.
+// AssumedSecret reports whether a value that looks like a hash was read as a secret only because it
+// matches no known customer either as a hash or as a secret. It is a function because a method of
+// Result would be part of the public API.
 func AssumedSecret(res *Result) bool { return res.assumedSecret }
 
-// UsageKey returns the bucket key for the key values in a usage query. Unlike a Read, it also accepts a network in place of an address, as responses
-// show it.
+// UsageKey returns the bucket key for the key values in a usage query. Unlike a Read, it also
+// accepts a network in place of an address, as responses show it.
 func (s *Service) UsageKey(l *limiter.Limit, args Args) (string, error) {
 	if _, shown, err := key.FromExplicit(l.KeySpec, valuesOf(l, args)); err != nil && shown.Bucket != "" {
 		return shown.Bucket, nil
@@ -75,8 +79,9 @@ func (s *Service) UsageKey(l *limiter.Limit, args Args) (string, error) {
 	return k.Bucket, err
 }
 
-// namedCustomer returns the key for values that can be read in two ways: raw, as a take gives them, or normalized and hashed, as responses show them.
-// It chooses the second reading only if that is the only one that matches a known customer. If a bare hash matches in both readings, a top-up is
+// namedCustomer returns the key for values that can be read in two ways: raw, as a take gives them,
+// or normalized and hashed, as responses show them. It chooses the second reading only if that is
+// the only one that matches a known customer. If a bare hash matches in both readings, a top-up is
 // rejected as ambiguous.
 func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, error) {
 	values := valuesOf(l, args)
@@ -103,7 +108,8 @@ func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, er
 	return given, nil
 }
 
-// hasData reports whether a key has been used or topped up in the current or the previous window, even if it was reset since.
+// hasData reports whether a key has been used or topped up in the current or the previous window,
+// even if it was reset since.
 func (s *Service) hasData(l *limiter.Limit, bucket string) bool {
 	b := s.Bucket(l, bucket)
 	if len(b.Slots) > 0 || b.Used > 0 || b.ToppedUp > 0 {

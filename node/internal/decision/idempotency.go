@@ -26,7 +26,8 @@ const (
 	KeyIgnored           // the request ran as if it had no key, because a member's release is too old or there is no room for the record
 )
 
-// Again returns the value of the response field "again". It is nil unless an idempotency key was honored.
+// Again returns the value of the response field "again". It is nil unless an idempotency key was
+// honored.
 func (k KeyStatus) Again() *bool {
 	if k == NoKey || k == KeyIgnored {
 		return nil
@@ -48,8 +49,9 @@ func (req *Request) SetIdempotencyKey(key string) error {
 	return nil
 }
 
-// IsIdempotencyArg reports whether an argument name refers to the request's idempotency key or to that key's ttl. It returns false if one of the
-// limits has a key or an amount of the same name, which takes precedence.
+// IsIdempotencyArg reports whether an argument name refers to the request's idempotency key or to
+// that key's ttl. It returns false if one of the limits has a key or an amount of the same name,
+// which takes precedence.
 func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
 	if !strings.EqualFold(name, IdempotencyArg) && (req.Op == Reserve || !strings.EqualFold(name, "ttl")) {
 		return false
@@ -59,8 +61,9 @@ func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
 	})
 }
 
-// ParseKeyed is like Parse, but also accepts an idempotency key and, with a key, its ttl. It overwrites args. Front ends whose arguments may come
-// from the limited client must use Parse, because a client could repeat one key to avoid being counted.
+// ParseKeyed is like Parse, but also accepts an idempotency key and, with a key, its ttl. It
+// overwrites args. Front ends whose arguments may come from the limited client must use Parse,
+// because a client could repeat one key to avoid being counted.
 func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	if key, given := args.Get(IdempotencyArg); given && s.IsIdempotencyArg(req, IdempotencyArg) {
 		err = req.SetIdempotencyKey(key)
@@ -78,8 +81,9 @@ func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	return s.Parse(req, args)
 }
 
-// hasIdempotencyWord reports whether the words of a command contain an idempotency key. If no other word names the customer, a word that begins with
-// "idempotency_key=" is the customer's key instead. names is the result of ArgNames.
+// hasIdempotencyWord reports whether the words of a command contain an idempotency key. If no other
+// word names the customer, a word that begins with "idempotency_key=" is the customer's key
+// instead. names is the result of ArgNames.
 func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 	var room [8]string
 	keys := appendKeyNames(room[:0], s.Limits(req))
@@ -98,7 +102,8 @@ func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 var errEnded = &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApplied,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
-// operation is a limiter.Operation with room for the asks of a typical request. Service.once takes it from a pool to avoid allocations.
+// operation is a limiter.Operation with room for the asks of a typical request. Service.once takes
+// it from a pool to avoid allocations.
 type operation struct {
 	limiter.Operation
 	asks [4]limiter.Ask
@@ -106,8 +111,9 @@ type operation struct {
 
 var operations = sync.Pool{New: func() any { return new(operation) }}
 
-// once executes a prepared request that has an idempotency key, or replays its first result. It returns false if the key is missing or cannot be
-// honored. The caller must then execute the request without it.
+// once executes a prepared request that has an idempotency key, or replays its first result. It
+// returns false if the key is missing or cannot be honored. The caller must then execute the
+// request without it.
 func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done bool, err error) {
 	if req.IdempotencyKey == "" {
 		return false, nil
@@ -165,7 +171,8 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	return true, nil
 }
 
-// keyedEvents returns the audit event for each limit of a credit, a refund or a reset that is about to happen.
+// keyedEvents returns the audit event for each limit of a credit, a refund or a reset that is about
+// to happen.
 func (s *Service) keyedEvents(kind limiter.OpKind, req *Request, asks []limiter.Ask) (events []audit.Event) {
 	for i := range asks {
 		switch kind {
@@ -182,8 +189,9 @@ func (s *Service) keyedEvents(kind limiter.OpKind, req *Request, asks []limiter.
 	return events
 }
 
-// hash identifies a request by its idempotency key, operation, limit or group, customer and amounts. It uses these as the caller gave them, so that a
-// config edit does not change the hash. A refund has the same hash as its take.
+// hash identifies a request by its idempotency key, operation, limit or group, customer and
+// amounts. It uses these as the caller gave them, so that a config edit does not change the hash. A
+// refund has the same hash as its take.
 func (req *Request) hash(asks []limiter.Ask) (sum [12]byte) {
 	text := append(make([]byte, 0, 512), byte(req.Op))
 	text = req.appendCustomer(appendText(appendText(text, req.IdempotencyKey), req.Name), asks)

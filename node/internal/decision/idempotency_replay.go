@@ -15,8 +15,8 @@ var (
 		Detail: "the leader of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
 )
 
-// Replay repeats the response to a reservation with an idempotency key, if this node has a record of it. Otherwise it returns an error, and takes
-// nothing.
+// Replay repeats the response to a reservation with an idempotency key, if this node has a record
+// of it. Otherwise it returns an error, and takes nothing.
 func Replay(s *Service, req *Request, res *Result) error {
 	if req.IdempotencyKey == "" {
 		return api.Refuse("%s requires an %s", api.HeaderReplay, IdempotencyArg)

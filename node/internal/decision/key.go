@@ -44,8 +44,9 @@ func SetKeyAddress(req *Request, address netip.Addr) {
 	}
 }
 
-// bucketFor is like keyFor, but returns only the bucket key, which is all that the fast path needs. If lossy is true, the decision also needs the
-// key's parts, its other values or the request's address, so the fast path cannot be used.
+// bucketFor is like keyFor, but returns only the bucket key, which is all that the fast path needs.
+// If lossy is true, the decision also needs the key's parts, its other values or the request's
+// address, so the fast path cannot be used.
 func (req *Request) bucketFor(l *limiter.Limit) (bucket string, lossy bool, err error) {
 	if req.Source == nil && key.IsBucket(&l.KeySpec, req.Key) {
 		return req.Key, false, nil
@@ -75,7 +76,8 @@ func invalid(err error) error {
 	return nil
 }
 
-// checkNames rejects keys and amounts that none of the limits has, and a single key where the enforced limits need different ones.
+// checkNames rejects keys and amounts that none of the limits has, and a single key where the
+// enforced limits need different ones.
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
@@ -111,7 +113,8 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	if err := req.Keys.Only("key", names); err != nil {
 		return err
 	}
-	// Some limits may be skipped, so leave it to namedKey to report the missing keys of those that apply.
+	// Some limits may be skipped, so leave it to namedKey to report the missing keys of those that
+	// apply.
 	if req.Preflight || slices.ContainsFunc(limits, req.hasConditions) {
 		return nil
 	}
@@ -146,8 +149,9 @@ func (req *Request) example(keys []string) string {
 	return req.Example(req.Op, req.Name, slices.Clone(keys)) // a copy, so that the caller's list can stay on its stack
 }
 
-// HasAddressBlock reports whether the request's IP address is blocked although its bucket as a whole is not. That can happen if the limit counts a
-// whole network in one bucket. It is not a method, because that would make it part of the public API.
+// HasAddressBlock reports whether the request's IP address is blocked although its bucket as a
+// whole is not. That can happen if the limit counts a whole network in one bucket. It is not a
+// method, because that would make it part of the public API.
 func HasAddressBlock(req *Request, l *limiter.Limit) bool {
 	k, err := req.keyFor(l)
 	if err != nil && req.Keys != nil { // reads also accept a network in place of an address

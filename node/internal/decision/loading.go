@@ -10,12 +10,14 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// ErrLoading declines a call to a node that is loading. Released clients recognize the words "nothing was", and try their next node.
+// ErrLoading declines a call to a node that is loading. Released clients recognize the words
+// "nothing was", and try their next node.
 var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeLoading, Again: true,
 	Detail: "this node is still loading its data; nothing was changed; retry when /readyz returns 200, or on another node"}
 
-// Decline replaces Service.Do on a node that is loading, and changes nothing. It returns ErrLoading, except that it denies a take or a reservation of
-// a strict limit as undecided, because callers may fail open on an error.
+// Decline replaces Service.Do on a node that is loading, and changes nothing. It returns
+// ErrLoading, except that it denies a take or a reservation of a strict limit as undecided, because
+// callers may fail open on an error.
 func Decline(s *Service, req *Request, res *Result) error {
 	if !req.Op.takes() || !s.MayBeStrict(req) {
 		return ErrLoading
@@ -33,7 +35,8 @@ func Decline(s *Service, req *Request, res *Result) error {
 	return nil
 }
 
-// DeclineAll is Decline for several prepared takes. If one is strict, all are undecided. It returns the result of the whole.
+// DeclineAll is Decline for several prepared takes. If one is strict, all are undecided. It returns
+// the result of the whole.
 func DeclineAll(s *Service, parts []Result) (Result, error) {
 	if all := Join(parts); !limiter.NeedsCoordinator(all.Asks()) {
 		return Result{}, ErrLoading
@@ -44,7 +47,8 @@ func DeclineAll(s *Service, parts []Result) (Result, error) {
 	return Join(parts), nil
 }
 
-// withholdVerdict makes a prepared result undecided, and drops what Prepare has concluded from plans that may be incomplete.
+// withholdVerdict makes a prepared result undecided, and drops what Prepare has concluded from
+// plans that may be incomplete.
 func (s *Service) withholdVerdict(res *Result) {
 	res.Customer, res.BlockNote = "", ""
 	for i := range res.Asks() {
@@ -53,7 +57,8 @@ func (s *Service) withholdVerdict(res *Result) {
 	s.Undecide(res)
 }
 
-// GateOf returns the gate of a front end's limiter. A front end may be built without a limiter, and is then never loading.
+// GateOf returns the gate of a front end's limiter. A front end may be built without a limiter, and
+// is then never loading.
 func GateOf(l *limiter.Limiter) *startup.Gate {
 	if l == nil {
 		return new(startup.Gate)
@@ -61,7 +66,8 @@ func GateOf(l *limiter.Limiter) *startup.Gate {
 	return private.Of(l).StartGate()
 }
 
-// RejectionsOf returns the monitor to which front ends report misconfigured callers. The limiter may be nil.
+// RejectionsOf returns the monitor to which front ends report misconfigured callers. The limiter
+// may be nil.
 func RejectionsOf(l *limiter.Limiter) *rejections.Monitor {
 	if l == nil {
 		return new(rejections.Monitor)

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Portable is a take or a reservation that can be decided later, and on another node. Portable and Outcome are wire formats, in msgpack.
+// Portable is a take or a reservation that can be decided later, and on another node. Portable and
+// Outcome are wire formats, in msgpack.
 type Portable struct {
 	Reserves       bool          `msgpack:"r,omitempty"`
 	Name           string        `msgpack:"n"`
@@ -96,8 +97,8 @@ func OutcomeOf(res *Result) *Outcome {
 	return o
 }
 
-// ApplyTo copies the outcome into res, which must be the prepared result of the same request. A limit that the deciding node did not have is shown as
-// unused.
+// ApplyTo copies the outcome into res, which must be the prepared result of the same request. A
+// limit that the deciding node did not have is shown as unused.
 func (o *Outcome) ApplyTo(res *Result) {
 	res.Allowed, res.Reason = o.Reason == "", o.Reason
 	res.Customer, res.BlockNote = o.Customer, o.BlockNote

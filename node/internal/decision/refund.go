@@ -8,9 +8,11 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Refund gives back what a take has consumed if it was allowed, and overwrites res. req is that take. Unlike a credit, it selects the same limits,
-// keys and amounts as the take did, so middleware can count only some responses. With the take's idempotency key, the tokens return
-// once, and only if the take has a record. With the key or with Request.Age, they return to the window of the take.
+// Refund gives back what a take has consumed if it was allowed, and overwrites res. req is that
+// take. Unlike a credit, it selects the same limits, keys and amounts as the take did, so
+// middleware can count only some responses. With the take's idempotency key, the tokens return
+// once, and only if the take has a record. With the key or with Request.Age, they return to the
+// window of the take.
 func (s *Service) Refund(req *Request, res *Result) error {
 	if err := s.Prepare(req, res); err != nil {
 		return err

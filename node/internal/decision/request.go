@@ -35,9 +35,10 @@ type Request struct {
 	Op   Op
 	Name string // name of the limit or group
 
-	// Set is where Name is looked up. The first lookup sets it if it is nil, so all steps of a request see the same limits, even across a reload. A front
-	// end that combines requests gives them all one set. Once Set is filled in, the front end must not wait for more input from the client, because
-	// the set could become outdated meanwhile.
+	// Set is where Name is looked up. The first lookup sets it if it is nil, so all steps of a
+	// request see the same limits, even across a reload. A front end that combines requests gives
+	// them all one set. Once Set is filled in, the front end must not wait for more input from the
+	// client, because the set could become outdated meanwhile.
 	Set *limit.InForce
 
 	// One of these three fields identifies the customer.
@@ -47,13 +48,15 @@ type Request struct {
 
 	keyAddress string // see SetKeyAddress
 
-	// SourceID identifies the customer in the hash of an idempotency key when Source is set. It holds all values that Source reads, or any other text
-	// that differs between customers. If it is empty, the keys of the buckets are used.
+	// SourceID identifies the customer in the hash of an idempotency key when Source is set. It
+	// holds all values that Source reads, or any other text that differs between customers. If it
+	// is empty, the keys of the buckets are used.
 	SourceID string
 
 	AnyParts bool // Key may have more or fewer parts than the limit's key; set by all Go calls; see key.FromPath
 
-	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
+	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not
+	// select it are skipped. nil: all limits apply.
 	Attributes Attributes
 	Client     denials.Client // the client of that request, for the denial log; may be nil
 	Middleware bool           // the application itself describes the request, so the cost may be 0
@@ -81,7 +84,8 @@ type Request struct {
 	TTL time.Duration // lifetime of a reservation or an idempotency key; 0 means reserve.DefaultTTL
 	Age time.Duration // age of the take that a refund without an idempotency key undoes; 0 means that it is in the current window
 
-	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.
+	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors,
+	// and may be nil.
 	Example func(op Op, name string, keys []string) string
 }
 
@@ -103,7 +107,8 @@ const (
 
 // KeySource finds a limit's key in a request that a proxy describes.
 type KeySource interface {
-	// Key returns the key for a limit. Its text must stay valid while the Result is in use; nothing keeps it longer.
+	// Key returns the key for a limit. Its text must stay valid while the Result is in use; nothing
+	// keeps it longer.
 	Key(l *limiter.Limit) (key.Key, error)
 }
 

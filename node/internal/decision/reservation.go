@@ -26,15 +26,16 @@ func (s *Service) reserve(req *Request, res *Result) error {
 	return nil
 }
 
-// Settle replaces the estimates of a reservation by what was used. It returns one part for each limit that was reserved. Arguments that none of these
-// limits counts are ignored, because the config may have changed since the reservation was made. If this node does not know the reservation, it asks
-// the other members, for up to a second.
+// Settle replaces the estimates of a reservation by what was used. It returns one part for each
+// limit that was reserved. Arguments that none of these limits counts are ignored, because the
+// config may have changed since the reservation was made. If this node does not know the
+// reservation, it asks the other members, for up to a second.
 func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
 	return s.Reservations.SettleUnlessLost(id, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// Renew settles what was used so far, and reserves the rest of the estimate under a new ID. The parameter used holds the usage, and may give the new
-// lifetime as "ttl".
+// Renew settles what was used so far, and reserves the rest of the estimate under a new ID. The
+// parameter used holds the usage, and may give the new lifetime as "ttl".
 func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	ttl, err := used.TTL()
 	if err != nil {
@@ -43,7 +44,8 @@ func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	return s.Reservations.Renew(id, ttl, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// UsageNames returns, for each limit of a reservation that needs an amount, the names of the arguments that can report it.
+// UsageNames returns, for each limit of a reservation that needs an amount, the names of the
+// arguments that can report it.
 func (s *Service) UsageNames(id string) (all [][]string) {
 	set := s.Limiter.InForce()
 	for _, l := range s.Reservations.ReservedOn(id) {
@@ -63,8 +65,8 @@ func (s *Service) AppendUsageNames(names []string, id string) []string {
 	return names
 }
 
-// appendUsageNames appends the argument names that can report the usage of one limit. l is the limit as it was when the reservation was made, or nil
-// if this node has not received the reservation.
+// appendUsageNames appends the argument names that can report the usage of one limit. l is the
+// limit as it was when the reservation was made, or nil if this node has not received the reservation.
 func appendUsageNames(names []string, set *limit.InForce, id string, l *limiter.Limit) []string {
 	if l != nil && l.InFlight {
 		return names

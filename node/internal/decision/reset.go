@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// resetByGroup returns the limits that the reset of a group clears, which may be none. A reset concerns one customer, so limits with a global key are
-// left out. So are concurrency limits, because running calls cannot be reset.
+// resetByGroup returns the limits that the reset of a group clears, which may be none. A reset
+// concerns one customer, so limits with a global key are left out. So are concurrency limits,
+// because running calls cannot be reset.
 func resetByGroup(group []*limiter.Limit) ([]*limiter.Limit, error) {
 	counted := slices.DeleteFunc(slices.Clone(group), func(l *limiter.Limit) bool { return l.InFlight })
 	if len(counted) == 0 {
@@ -49,10 +50,12 @@ func (s *Service) reset(req *Request, asks []limiter.Ask) (err error) {
 	return err
 }
 
-// NothingFound reports whether this node knew of nothing for a reset to clear. It is false for the retry of a reset.
+// NothingFound reports whether this node knew of nothing for a reset to clear. It is false for the
+// retry of a reset.
 func NothingFound(res *Result) bool { return res.nothingFound && res.Key != KeyAgain }
 
-// hasStateToReset reports whether a reset may change anything. A key of a caller-sized limit may always have usage, at some other rate.
+// hasStateToReset reports whether a reset may change anything. A key of a caller-sized limit may
+// always have usage, at some other rate.
 func (s *Service) hasStateToReset(l *limiter.Limit, key string, lockoutOnly bool) bool {
 	b := s.Limiter.LookAt(l, key)
 	hasUsage := b.Used > 0 || b.LockoutStep > 0 || l.Sized()
@@ -65,7 +68,8 @@ type resetState struct {
 	restored []crdt.Milli // for each ask; see RestoredTopUps
 }
 
-// SkippedBalances returns the names of the prepaid balances whose usage the reset of a group has not cleared.
+// SkippedBalances returns the names of the prepaid balances whose usage the reset of a group has
+// not cleared.
 func SkippedBalances(res *Result) []string {
 	if res.resets == nil {
 		return nil
@@ -73,7 +77,8 @@ func SkippedBalances(res *Result) []string {
 	return res.resets.skipped
 }
 
-// RestoredTopUps returns how many spent tokens of top-ups a reset has made available again, in the limit at an index of Asks.
+// RestoredTopUps returns how many spent tokens of top-ups a reset has made available again, in the
+// limit at an index of Asks.
 func RestoredTopUps(res *Result, i int) float64 {
 	if res.resets == nil || res.Key == KeyAgain {
 		return 0
@@ -81,8 +86,8 @@ func RestoredTopUps(res *Result, i int) float64 {
 	return res.resets.restored[i].Tokens()
 }
 
-// resetUsage executes a reset. If the request names a group, its prepaid balances only have their lockouts ended, because clearing their usage would
-// give every purchase away again.
+// resetUsage executes a reset. If the request names a group, its prepaid balances only have their
+// lockouts ended, because clearing their usage would give every purchase away again.
 func (s *Service) resetUsage(req *Request, res *Result) error {
 	var state resetState
 	var cleared, unlocked []limiter.Ask
@@ -118,7 +123,8 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	return s.reset(&unlock, unlocked)
 }
 
-// isPrepaid reports whether a bucket is a prepaid balance: a lifetime quota with top-ups and no allowance. A capacity of unlimited is no allowance.
+// isPrepaid reports whether a bucket is a prepaid balance: a lifetime quota with top-ups and no
+// allowance. A capacity of unlimited is no allowance.
 func isPrepaid(b *limiter.Bucket) bool {
 	hasAllowance := b.Limit.Base() > 0 && !b.Limit.Unlimited
 	return b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance
@@ -140,7 +146,8 @@ func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) err
 	return nil
 }
 
-// isRepeatedReset reports whether a request retries a reset of one limit. The retry changes nothing, and its caller may still need the cleared amount.
+// isRepeatedReset reports whether a request retries a reset of one limit. The retry changes
+// nothing, and its caller may still need the cleared amount.
 func (s *Service) isRepeatedReset(req *Request, a limiter.Ask) bool {
 	if req.IdempotencyKey == "" || s.Reservations == nil {
 		return false

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Result is the outcome of a request. It may be reused for the next request, which saves its allocations.
+// Result is the outcome of a request. It may be reused for the next request, which saves its
+// allocations.
 type Result struct {
 	Allowed bool
 	Reason  api.Reason // why the request was denied
@@ -23,8 +24,8 @@ type Result struct {
 	ID      string // ID of the reservation, if one was made
 	Expires time.Time
 
-	// Key is the status of the idempotency key. If the key was honored for a credit, a refund or a reset, the Cost of each ask is the number of
-	// tokens that were given back.
+	// Key is the status of the idempotency key. If the key was honored for a credit, a refund or a
+	// reset, the Cost of each ask is the number of tokens that were given back.
 	Key KeyStatus
 
 	Buckets []limiter.Bucket // the bucket of each ask, after a charge, a top-up or a read
@@ -97,7 +98,8 @@ func (r *Result) noteBlock(c crdt.Customer) {
 	}
 }
 
-// conclude sets Allowed and Reason. A result can be denied because another request of its batch was. Reason then stays empty.
+// conclude sets Allowed and Reason. A result can be denied because another request of its batch
+// was. Reason then stays empty.
 func (r *Result) conclude(allowed bool) {
 	r.Allowed, r.Reason = allowed, ""
 	if !allowed && r.n > 0 {
@@ -105,7 +107,8 @@ func (r *Result) conclude(allowed bool) {
 	}
 }
 
-// allow marks the result and all its asks as allowed. It is for operations that cannot be denied, not even by a block.
+// allow marks the result and all its asks as allowed. It is for operations that cannot be denied,
+// not even by a block.
 func (r *Result) allow() {
 	r.conclude(true)
 	asks := r.Asks()
@@ -129,8 +132,9 @@ func ReasonOf(a *limiter.Ask) api.Reason {
 	return api.ReasonRateLimited
 }
 
-// Tightest returns the ask whose limit the response describes: see limiter.Tightest. If all limits are in shadow mode, it returns the first, because
-// the caller asked for it by name. If all limits were skipped, it returns an empty placeholder.
+// Tightest returns the ask whose limit the response describes: see limiter.Tightest. If all limits
+// are in shadow mode, it returns the first, because the caller asked for it by name. If all limits
+// were skipped, it returns an empty placeholder.
 func (r *Result) Tightest() *limiter.Ask {
 	if r.Skipped() {
 		r.one[0].Limit, r.one[0].Allowed = noLimit, true
@@ -152,8 +156,8 @@ func (r *Result) TightestIndex() int {
 	return 0
 }
 
-// Err returns a block or a cost above the capacity as an *api.Refusal, for the front ends that encode these denials as errors. Otherwise it
-// returns nil.
+// Err returns a block or a cost above the capacity as an *api.Refusal, for the front ends that
+// encode these denials as errors. Otherwise it returns nil.
 func (r *Result) Err() error {
 	switch r.Reason {
 	case api.ReasonBlocked:

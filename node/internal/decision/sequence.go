@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of strict limits share one wait for the leader.
-// So a ban that one take starts applies to the next, unless a strict take precedes them.
+// TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of
+// strict limits share one wait for the leader. So a ban that one take starts applies to the next,
+// unless a strict take precedes them.
 func (s *Service) TakeEach(parts []Result) {
 	finish := func(p *Result) {
 		p.conclude(p.Allowed)
@@ -38,7 +39,8 @@ func (r *Result) HasStrict() bool {
 	return slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict })
 }
 
-// CreditAll executes prepared credits as one operation. req is any of them: they must have the same Caller and Key.
+// CreditAll executes prepared credits as one operation. req is any of them: they must have the same
+// Caller and Key.
 func (s *Service) CreditAll(req *Request, parts []*Result) error {
 	var asks []limiter.Ask
 	for _, p := range parts {
@@ -58,7 +60,8 @@ func (s *Service) CreditAll(req *Request, parts []*Result) error {
 	return nil
 }
 
-// ChargeHere applies a prepared charge to this node's buckets. Pass its asks to Limiter.Share afterward, alone or with those of other charges.
+// ChargeHere applies a prepared charge to this node's buckets. Pass its asks to Limiter.Share
+// afterward, alone or with those of other charges.
 func (s *Service) ChargeHere(req *Request, res *Result) {
 	asks := res.Asks()
 	for i := range asks {

@@ -1,5 +1,5 @@
-// Package decision is the one path from a request to a rate limit decision. Every front end parses its protocol into a Request, calls the
-// Service, and encodes the Result. None of them applies a rule.
+// Package decision is the one path from a request to a rate limit decision. Every front end parses
+// its protocol into a Request, calls the Service, and encodes the Result. None of them applies a rule.
 //
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
@@ -11,8 +11,8 @@
 //	take        from all limits or from none                            limiter.Limiter.Draw
 //	count       the result, for each limit                              the same
 //
-// A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
-// or counted then.
+// A denial is a Result with a reason. An error means that the request was invalid, or that this
+// node cannot serve it now; nothing was taken or counted then.
 //
 // The other files have one subject each:
 //
@@ -55,7 +55,8 @@ type Service struct {
 	Start        *startup.Gate         // requests wait here for the node to start; may be nil
 }
 
-// set returns the set of limits that decides a request. The first call stores the current set in req.Set.
+// set returns the set of limits that decides a request. The first call stores the current set in
+// req.Set.
 func (s *Service) set(req *Request) *limit.InForce {
 	if req.Set == nil {
 		if s.Start != nil {
@@ -66,13 +67,15 @@ func (s *Service) set(req *Request) *limit.InForce {
 	return req.Set
 }
 
-// Limits returns the limits that a request names: one, or those of a group. It returns nil for an unknown name.
+// Limits returns the limits that a request names: one, or those of a group. It returns nil for an
+// unknown name.
 func (s *Service) Limits(req *Request) []*limiter.Limit { return s.set(req).Named(req.Name) }
 
 // Limit returns the limit that a request names, or nil for a group or an unknown name.
 func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(req.Name) }
 
-// Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
+// Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the
+// key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	l := s.Limit(req)
 	if l != nil && req.isPlainTake() && l.Plain(req.cost()) {
@@ -115,7 +118,8 @@ func (s *Service) Do(req *Request, res *Result) error {
 	return err
 }
 
-// isPlainTake reports whether a request is a take without any option that the fast path of Do cannot handle.
+// isPlainTake reports whether a request is a take without any option that the fast path of Do
+// cannot handle.
 func (req *Request) isPlainTake() bool {
 	if req.Op != Take || req.IdempotencyKey != "" || req.Preflight {
 		return false
@@ -123,8 +127,8 @@ func (req *Request) isPlainTake() bool {
 	return req.Keys == nil && req.Amounts == nil && !req.HasSize
 }
 
-// Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
-// it executes any.
+// Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a
+// front end can validate several requests before it executes any.
 func (s *Service) Prepare(req *Request, res *Result) error {
 	limits, err := s.resolve(req)
 	if err != nil {
@@ -175,15 +179,17 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		req.markCounting(res)
 	}
 	if res.Customer != "" && req.Op.takes() {
-		// The customer is blocked, so ignore the limits whose cost could not be computed. An error would let the request pass if the caller fails open.
+		// The customer is blocked, so ignore the limits whose cost could not be computed. An error
+		// would let the request pass if the caller fails open.
 		return nil
 	}
 	return unpriced
 }
 
-// prepareAsk sets the key and the cost of an ask, and applies the customer's plan, block and exemption. It returns an error if the cost cannot be
-// determined. It then marks the ask as exempt, so that the ask takes nothing, unless the request is a take by a blocked customer, which must still be
-// denied.
+// prepareAsk sets the key and the cost of an ask, and applies the customer's plan, block and
+// exemption. It returns an error if the cost cannot be determined. It then marks the ask as exempt,
+// so that the ask takes nothing, unless the request is a take by a blocked customer, which must
+// still be denied.
 func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.Key) error {
 	a.Key = k.Bucket
 	err := s.price(req, res, a)
@@ -204,7 +210,8 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 	return err
 }
 
-// resolve validates a request against its limit or group, and returns the limits that the operation applies to.
+// resolve validates a request against its limit or group, and returns the limits that the operation
+// applies to.
 func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	limits := s.Limits(req)
 	if limits == nil {
@@ -254,7 +261,8 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 
 func isGroup(req *Request, limits []*limiter.Limit) bool { return limits[0].Name != req.Name }
 
-// notALimit returns the error for the name of a group where one limit is needed, or for an unknown name.
+// notALimit returns the error for the name of a group where one limit is needed, or for an unknown
+// name.
 func (s *Service) notALimit(req *Request) error {
 	var members []string
 	for _, l := range s.Limits(req) {
@@ -332,7 +340,8 @@ func (s *Service) execute(req *Request, res *Result) error {
 	return nil
 }
 
-// TakeAll executes several prepared takes as one: all are allowed, or none takes anything. It returns the result of the whole.
+// TakeAll executes several prepared takes as one: all are allowed, or none takes anything. It
+// returns the result of the whole.
 func (s *Service) TakeAll(parts []Result) Result {
 	all := Join(parts)
 	asks := all.Asks()
@@ -351,7 +360,8 @@ func (s *Service) TakeAll(parts []Result) Result {
 	return all
 }
 
-// Undecide turns a prepared result into a denial with the reason undecided, for a front end that has to report it beside other results.
+// Undecide turns a prepared result into a denial with the reason undecided, for a front end that
+// has to report it beside other results.
 func (s *Service) Undecide(res *Result) {
 	asks := res.Asks()
 	for i := range asks {
@@ -364,7 +374,8 @@ func (s *Service) Undecide(res *Result) {
 	res.conclude(false)
 }
 
-// Refresh reads the buckets of a result again, and updates the remaining tokens and the wait times of its asks.
+// Refresh reads the buckets of a result again, and updates the remaining tokens and the wait times
+// of its asks.
 func (s *Service) Refresh(res *Result) {
 	asks := res.Asks()
 	res.Buckets = make([]limiter.Bucket, len(asks))
@@ -380,8 +391,8 @@ func (s *Service) Refresh(res *Result) {
 	}
 }
 
-// Bucket reads one bucket, including usage that the leader of strict limits has yet to charge. A concurrency limit has no bucket, so its running
-// calls are shown as used tokens.
+// Bucket reads one bucket, including usage that the leader of strict limits has yet to charge. A
+// concurrency limit has no bucket, so its running calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
 	b := s.bucket(l, key)
 	b.Debt = private.Of(s.Limiter).WithoutEstimates(l, key, b.Debt)

@@ -7,13 +7,15 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A limit in shadow mode denies only blocked customers. If it cannot evaluate a request, because of the request's key, size or kind, it is skipped:
-// its Ask is exempt, and has an empty key if the request has none. The Ask stays in the result, so that a reservation has a part for each member of
-// its group.
+// A limit in shadow mode denies only blocked customers. If it cannot evaluate a request, because of
+// the request's key, size or kind, it is skipped: its Ask is exempt, and has an empty key if the
+// request has none. The Ask stays in the result, so that a reservation has a part for each member
+// of its group.
 
-// maySkip reports whether a limit that cannot evaluate the request is skipped, instead of causing an error. Limits in shadow mode are skipped in
-// takes, reservations and the charges of a group. Other operations return the error, because they would silently do nothing. Envoy's requests are an
-// exception, because an error would fail their other descriptors too.
+// maySkip reports whether a limit that cannot evaluate the request is skipped, instead of causing
+// an error. Limits in shadow mode are skipped in takes, reservations and the charges of a group.
+// Other operations return the error, because they would silently do nothing. Envoy's requests are
+// an exception, because an error would fail their other descriptors too.
 func (req *Request) maySkip(l *limiter.Limit) bool {
 	if !l.Shadow {
 		return false
@@ -22,14 +24,16 @@ func (req *Request) maySkip(l *limiter.Limit) bool {
 	return req.Op.takes() || isGroupCharge || req.Missing == MissingIsCost
 }
 
-// onlySkipped reports whether all limits that use an argument may be skipped. The function uses reports whether a limit uses that argument.
+// onlySkipped reports whether all limits that use an argument may be skipped. The function uses
+// reports whether a limit uses that argument.
 func (req *Request) onlySkipped(limits []*limiter.Limit, uses func(*limiter.Limit) bool) bool {
 	return !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return uses(l) && !req.maySkip(l) })
 }
 
 func isShadow(l *limiter.Limit) bool { return l.Shadow }
 
-// enforced returns the limits that are not in shadow mode. The result may use the slice room as its storage.
+// enforced returns the limits that are not in shadow mode. The result may use the slice room as its
+// storage.
 func enforced(limits, room []*limiter.Limit) []*limiter.Limit {
 	if !slices.ContainsFunc(limits, isShadow) {
 		return limits
@@ -42,7 +46,8 @@ func enforced(limits, room []*limiter.Limit) []*limiter.Limit {
 	return room
 }
 
-// withoutKeyless removes the limits in shadow mode whose key a request lacks, unless no limit would be left.
+// withoutKeyless removes the limits in shadow mode whose key a request lacks, unless no limit would
+// be left.
 func (req *Request) withoutKeyless(limits []*limiter.Limit) []*limiter.Limit {
 	if !slices.ContainsFunc(limits, isShadow) {
 		return limits
@@ -57,8 +62,9 @@ func (req *Request) withoutKeyless(limits []*limiter.Limit) []*limiter.Limit {
 	return rest
 }
 
-// keyIsFor reports whether Request.Key applies to l, a limit in shadow mode. In a group, Request.Key holds the key of the enforced limits, or of all
-// limits if the enforced ones have none. It applies to l only if l has the same key names.
+// keyIsFor reports whether Request.Key applies to l, a limit in shadow mode. In a group,
+// Request.Key holds the key of the enforced limits, or of all limits if the enforced ones have
+// none. It applies to l only if l has the same key names.
 func (req *Request) keyIsFor(l *limiter.Limit) bool {
 	if l.Name == req.Name || len(l.Keys) == 0 {
 		return true

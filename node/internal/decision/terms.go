@@ -29,7 +29,8 @@ func (r *Result) Terms(a *limiter.Ask) Terms {
 	return Terms{a.Limit.Effective(), a.Limit.ToppedUp(), a.Limit.Unlimited, a.Limit}
 }
 
-// quotaAt returns the quota at a position of a chain, or the last one if a config edit has just shortened the chain.
+// quotaAt returns the quota at a position of a chain, or the last one if a config edit has just
+// shortened the chain.
 func quotaAt(set *limit.InForce, first *limiter.Limit, position int) *limiter.Limit {
 	if position == 0 || set == nil {
 		return first
@@ -38,8 +39,9 @@ func quotaAt(set *limit.InForce, first *limiter.Limit, position int) *limiter.Li
 	return chain[min(position, len(chain)-1)]
 }
 
-// Shares yields the name of each quota of a spending chain that has paid something, and the tokens that it paid. The parameter former holds the
-// payments of quotas that a config edit has since removed from the chain, which are yielded last.
+// Shares yields the name of each quota of a spending chain that has paid something, and the tokens
+// that it paid. The parameter former holds the payments of quotas that a config edit has since
+// removed from the chain, which are yielded last.
 func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int64, former *api.Spent) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		for i, tokens := range spent {
@@ -58,11 +60,12 @@ func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int6
 	}
 }
 
-// Set returns the set of limits that decided the result. It is nil after the fast path, which never handles a spending chain.
+// Set returns the set of limits that decided the result. It is nil after the fast path, which never
+// handles a spending chain.
 func (r *Result) Set() *limit.InForce { return r.set }
 
-// Spent returns the tokens that each quota has paid for asks, which must belong to the result. It returns nil if the request was denied or used no
-// spending chain.
+// Spent returns the tokens that each quota has paid for asks, which must belong to the result. It
+// returns nil if the request was denied or used no spending chain.
 func (r *Result) Spent(asks []limiter.Ask) (spent api.Spent) {
 	for i := 0; r.Allowed && i < len(asks); i++ {
 		for name, tokens := range Shares(r.set, asks[i].Limit, &asks[i].Chain.Spent, asks[i].Chain.Former) {

@@ -6,11 +6,13 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// mayBeFree reports whether a take may have a cost of 0. Only middleware can ask for that: the cost of a proxy's check may come from its client.
+// mayBeFree reports whether a take may have a cost of 0. Only middleware can ask for that: the cost
+// of a proxy's check may come from its client.
 func (req *Request) mayBeFree() bool { return req.Op == Take && req.Middleware }
 
-// skipFree removes the limits from which a prepared take with a cost of 0 takes nothing, so that an empty bucket does not deny it. A limit
-// stays if the customer is blocked or locked out, or if it has count_when.
+// skipFree removes the limits from which a prepared take with a cost of 0 takes nothing, so that an
+// empty bucket does not deny it. A limit stays if the customer is blocked or locked out, or if it
+// has count_when.
 func (s *Service) skipFree(res *Result) {
 	asks := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool {
 		if a.Cost != 0 || a.Blocked || isBan(a.Limit) {
@@ -19,7 +21,8 @@ func (s *Service) skipFree(res *Result) {
 		return a.Exempt || a.Limit.Locks == nil || s.Limiter.LookAt(a.Limit, a.Key).LockedFor == 0
 	})
 	for i := range asks {
-		// The lockout may end before the take is decided. Setting Report keeps a take that costs nothing from starting a new lockout.
+		// The lockout may end before the take is decided. Setting Report keeps a take that costs
+		// nothing from starting a new lockout.
 		asks[i].Report = asks[i].Report || asks[i].Cost == 0 && !isBan(asks[i].Limit)
 	}
 	res.skipped += res.n - len(asks)

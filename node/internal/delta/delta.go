@@ -1,5 +1,6 @@
-// Package delta defines how a collection saves only what has changed, so that a snapshot need not rewrite its segments. Package persist/snapshot decides
-// when to write a delta, and when whole segments.
+// Package delta defines how a collection saves only what has changed, so that a snapshot need not
+// rewrite its segments. Package persist/snapshot decides when to write a delta, and when whole
+// segments.
 package delta
 
 import (
@@ -9,21 +10,23 @@ import (
 	"github.com/openclaw/edge/node/internal/support/bitset"
 )
 
-// Collection is the part of a replica.Collection that handles deltas. A set of segments has one bit for each. Only the goroutine that saves snapshots
-// calls it.
+// Collection is the part of a replica.Collection that handles deltas. A set of segments has one bit
+// for each. Only the goroutine that saves snapshots calls it.
 type Collection interface {
-	// Next starts a delta with the changes since the previous call, and estimates its size in bytes. The segments in the set whole have a change that no
-	// delta can express. The collection's next call of Changed includes them.
+	// Next starts a delta with the changes since the previous call, and estimates its size in
+	// bytes. The segments in the set whole have a change that no delta can express. The
+	// collection's next call of Changed includes them.
 	Next() (size int, whole uint64)
-	// Save packs the present delta once for each request, and passes emit the index of the request. It includes the changes since Next, and copies
-	// each item only once.
+	// Save packs the present delta once for each request, and passes emit the index of the request.
+	// It includes the changes since Next, and copies each item only once.
 	Save(ctx context.Context, requests []Request, maxBytes int, emit func(request int, batch []byte) error) error
 	// NewReader returns a Reader for the values of one writer.
 	NewReader() Reader
 }
 
-// Reader calls load, which passes one stored value to the collection's Load method. Meanwhile, the collection ignores the items that the Reader has seen
-// in a newer delta. It returns the value's Request.Note, or nil.
+// Reader calls load, which passes one stored value to the collection's Load method. Meanwhile, the
+// collection ignores the items that the Reader has seen in a newer delta. It returns the value's
+// Request.Note, or nil.
 type Reader func(v Value, load func() error) (note []byte, err error)
 
 // Value describes a stored base or delta.
@@ -39,7 +42,8 @@ type Request struct {
 	Note     []byte // for the Reader; a collection whose format has no room for it leaves it out
 }
 
-// Marks records which items of a table have changed. The zero value is ready. The table's lock guards it.
+// Marks records which items of a table have changed. The zero value is ready. The table's lock
+// guards it.
 type Marks struct {
 	present []uint32   // the items of the present delta
 	later   bitset.Set // those that have changed since it was started

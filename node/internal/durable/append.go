@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// An entry is first written, after which it survives a crash of the process, and then synced, after which it survives a power failure. Each of the two
-// stages runs its own goroutine while it has work, so that callers can stop waiting for a hung disk, and no write waits for a sync.
+// An entry is first written, after which it survives a crash of the process, and then synced, after
+// which it survives a power failure. Each of the two stages runs its own goroutine while it has
+// work, so that callers can stop waiting for a hung disk, and no write waits for a sync.
 
 const (
 	syncAfter      = 200 * time.Millisecond // delay before a write is synced if no caller requests a sync
@@ -27,7 +28,8 @@ type stage struct {
 	err   error     // result of the last call of do
 }
 
-// Pending is the result of one write or sync, shared by all requests that were batched into it. A nil Pending means success.
+// Pending is the result of one write or sync, shared by all requests that were batched into it. A
+// nil Pending means success.
 type Pending struct {
 	records []byte
 	done    chan struct{}
@@ -107,8 +109,8 @@ func (j *Journal) work(s *stage) {
 	s.began = time.Time{}
 }
 
-// startWrite queues entries to be written. They are synced soon afterwards. It fails while syncs are failing, which bounds the unsynced records in
-// memory.
+// startWrite queues entries to be written. They are synced soon afterwards. It fails while syncs
+// are failing, which bounds the unsynced records in memory.
 func (j *Journal) startWrite(entries ...[]byte) *Pending {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -139,7 +141,8 @@ func (j *Journal) retrySync() *Pending {
 	return j.enqueue(&j.syncs, nil)
 }
 
-// append writes entries, and returns once they are synced or the disk counts as hung. Callers that arrive during a sync share the next one.
+// append writes entries, and returns once they are synced or the disk counts as hung. Callers that
+// arrive during a sync share the next one.
 func (j *Journal) append(entries ...[]byte) error {
 	ctx, cancel := context.WithTimeout(context.Background(), syncHungAfter)
 	defer cancel()
@@ -152,8 +155,9 @@ func (j *Journal) append(entries ...[]byte) error {
 	return j.startSync().Wait(ctx)
 }
 
-// Err returns why the journal is failing, or nil. It does not wait for the disk. While there is an error, calls of Err make the journal retry the
-// disk, because there may be no other writes that would reveal its recovery.
+// Err returns why the journal is failing, or nil. It does not wait for the disk. While there is an
+// error, calls of Err make the journal retry the disk, because there may be no other writes that
+// would reveal its recovery.
 func (j *Journal) Err() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -172,7 +176,8 @@ func (j *Journal) Err() error {
 	return err
 }
 
-// Close syncs what was appended, and makes later appends fail. Only a goroutine that waits for a hung disk outlives it.
+// Close syncs what was appended, and makes later appends fail. Only a goroutine that waits for a
+// hung disk outlives it.
 func (j *Journal) Close() {
 	j.mu.Lock()
 	j.closed = errClosed

@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// peerTimeout is how long a peer has to confirm an entry. A peer that times out receives the rest of the write through gossip.
+// peerTimeout is how long a peer has to confirm an entry. A peer that times out receives the rest
+// of the write through gossip.
 const peerTimeout = time.Second
 
 // diskTimeout is how long a write that a peer has confirmed waits for this node's disk.
@@ -80,7 +81,8 @@ func (c *Committer) Open() {
 // Intact reports whether Open has loaded everything that this node had synced before it last stopped.
 func (c *Committer) Intact() bool { return c.intact.Load() }
 
-// Commit journals the batches and sends them to the reachable peers. It implements the function type [Commit].
+// Commit journals the batches and sends them to the reachable peers. It implements the function
+// type [Commit].
 func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error) {
 	batches = slices.DeleteFunc(slices.Clone(batches), func(b Batch) bool { return len(b.Data) == 0 })
 	if slices.ContainsFunc(batches, func(b Batch) bool { return len(b.Data) > MaxBatch }) {
@@ -92,7 +94,8 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v, a := c.cfg.View(), c.cfg.Refill.State.Load()
 	for _, m := range v.Members {
-		// Peers whose release does not support this call need no special case, because a call to them fails immediately.
+		// Peers whose release does not support this call need no special case, because a call to
+		// them fails immediately.
 		isHeard := v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease && !a.HasEnded(m.Node)
 		if m.Node != v.Self && (isHeard || a.HasLinkTo(m.Node)) {
 			sending.Go(func() {
@@ -127,8 +130,9 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	return receipt, nil
 }
 
-// Record starts to journal batches that have been applied in memory, without sending them to peers. The returned function waits until they are
-// written, but not until they are synced. On a node that runs without a journal, Record does nothing.
+// Record starts to journal batches that have been applied in memory, without sending them to peers.
+// The returned function waits until they are written, but not until they are synced. On a node that
+// runs without a journal, Record does nothing.
 func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	if !c.opened.Load() || len(batches) == 0 {
 		return func(context.Context) error { return nil }
@@ -136,7 +140,8 @@ func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	return c.cfg.Journal.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...).Wait
 }
 
-// Sync waits until everything that has been written is synced. On a node that runs without a journal, it does nothing.
+// Sync waits until everything that has been written is synced. On a node that runs without a
+// journal, it does nothing.
 func (c *Committer) Sync(ctx context.Context) error {
 	if !c.opened.Load() {
 		return nil
@@ -146,7 +151,8 @@ func (c *Committer) Sync(ctx context.Context) error {
 	return c.cfg.Journal.startSync().Wait(ctx)
 }
 
-// Err returns why the journal is failing. On a node without a journal it returns nil, unless Bypass could not delete markFile.
+// Err returns why the journal is failing. On a node without a journal it returns nil, unless Bypass
+// could not delete markFile.
 func (c *Committer) Err() error {
 	if err := c.stuck.Load(); err != nil {
 		return *err
@@ -171,8 +177,9 @@ func (c *Committer) send(ctx context.Context, to gossip.Member, entries [][]byte
 	return true
 }
 
-// Receive is the gossip.Handler for entries from peers. It loads an entry into memory before it journals it, because a snapshot must contain
-// everything that was in the journal when the snapshot began.
+// Receive is the gossip.Handler for entries from peers. It loads an entry into memory before it
+// journals it, because a snapshot must contain everything that was in the journal when the snapshot
+// began.
 func (c *Committer) Receive(b []byte) ([]byte, error) {
 	e, err := decodeEntry(b)
 	if err == nil {

@@ -1,4 +1,5 @@
-// Package durable makes administrative writes and copies of strict state survive a crash before they are acknowledged.
+// Package durable makes administrative writes and copies of strict state survive a crash before
+// they are acknowledged.
 package durable
 
 import "context"
@@ -18,6 +19,7 @@ type Receipt struct {
 	Synced bool // whether the write was synced to this node's data directory
 }
 
-// Commit makes a write durable after it has been applied in memory. Peers, and this node after a restart, load its batches in order. If the node has a
-// data directory, and neither that nor a peer stored the write, the error is an *api.Refusal with status 503.
+// Commit makes a write durable after it has been applied in memory. Peers, and this node after a
+// restart, load its batches in order. If the node has a data directory, and neither that nor a peer
+// stored the write, the error is an *api.Refusal with status 503.
 type Commit func(ctx context.Context, batches []Batch) (Receipt, error)

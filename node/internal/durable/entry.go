@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// entry is the unit that is journaled and sent to peers. A write of up to maxEntry bytes is one entry, so a crash keeps all of it or nothing. Integers
-// are big endian.
+// entry is the unit that is journaled and sent to peers. A write of up to maxEntry bytes is one
+// entry, so a crash keeps all of it or nothing. Integers are big endian.
 //
 //	┌────────┬──────────────────┬──────────────────────┬─ for each batch ─────────────┐
 //	│ format │ Unix time ms (8) │ refill clock (3 × 8) │ kind (1) │ length (4) │ data │

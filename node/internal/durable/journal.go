@@ -28,9 +28,11 @@ var (
 	errHung   = errors.New("the disk does not respond")
 )
 
-// Journal keeps entries in numbered files of a directory, until a snapshot contains them. Other files there are left alone. It is safe for concurrent use.
+// Journal keeps entries in numbered files of a directory, until a snapshot contains them. Other
+// files there are left alone. It is safe for concurrent use.
 //
-// Files are only appended to, and deleted whole. A database such as bbolt would keep the names of erased customers in its free pages.
+// Files are only appended to, and deleted whole. A database such as bbolt would keep the names of
+// erased customers in its free pages.
 type Journal struct {
 	dir   string
 	log   *slog.Logger
@@ -83,8 +85,9 @@ func Files(dir string) (paths []string, err error) {
 	return paths, err
 }
 
-// listFiles returns the numbers of the journal files in dir, in ascending order. Those in synced, the content of the manifest, are listed however
-// damaged they are. The others are recognized by their content.
+// listFiles returns the numbers of the journal files in dir, in ascending order. Those in synced,
+// the content of the manifest, are listed however damaged they are. The others are recognized by
+// their content.
 func listFiles(dir string, synced map[uint64]int64) ([]uint64, error) {
 	numbers, err := numbered.List(dir, "")
 	return slices.DeleteFunc(numbers, func(number uint64) bool {
@@ -92,7 +95,8 @@ func listFiles(dir string, synced map[uint64]int64) ([]uint64, error) {
 	}), err
 }
 
-// mayBeJournal reports whether a file starts like a journal, or the disk fails to read it. A file that the node has no permission to read is not its own.
+// mayBeJournal reports whether a file starts like a journal, or the disk fails to read it. A file
+// that the node has no permission to read is not its own.
 func mayBeJournal(path string) bool {
 	head, err := datafile.Read(path, 2*maxRecord)
 	if err != nil {
@@ -101,8 +105,9 @@ func mayBeJournal(path string) bool {
 	return startsLikeJournal(head)
 }
 
-// open passes the entries that earlier runs of the node have left to the callback each, and then allows appends. A file that cannot be read is logged
-// and left alone. It returns the files that lack data which had been synced.
+// open passes the entries that earlier runs of the node have left to the callback each, and then
+// allows appends. A file that cannot be read is logged and left alone. It returns the files that
+// lack data which had been synced.
 func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	j.files.Lock()
 	defer j.files.Unlock()
@@ -134,7 +139,8 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	return incomplete
 }
 
-// replay passes the intact entries of one file to the callback each. It returns the number of bytes before the first damaged one.
+// replay passes the intact entries of one file to the callback each. It returns the number of bytes
+// before the first damaged one.
 func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (intact int64, err error) {
 	f, err := os.Open(j.path(number))
 	if err != nil {
@@ -186,7 +192,8 @@ func (j *Journal) flush(records []byte) error {
 	return j.write(records)
 }
 
-// create opens a file for appending. It creates the file and the directory if they are missing. Caller holds files.
+// create opens a file for appending. It creates the file and the directory if they are missing.
+// Caller holds files.
 func (j *Journal) create(number uint64) (*os.File, error) {
 	if err := datafile.MakeDir(j.dir); err != nil {
 		return nil, err
@@ -194,7 +201,8 @@ func (j *Journal) create(number uint64) (*os.File, error) {
 	return os.OpenFile(j.path(number), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 }
 
-// openFile opens the current file. That happens again after each sync, which also replaces a file that somebody has deleted.
+// openFile opens the current file. That happens again after each sync, which also replaces a file
+// that somebody has deleted.
 func (j *Journal) openFile() error {
 	if j.file != nil {
 		return nil
@@ -251,11 +259,13 @@ func (j *Journal) writeProbe() error {
 	return errors.Join(os.WriteFile(path, make([]byte, probeSize), 0o600), os.Remove(path))
 }
 
-// Large receives a value when the journal has grown so much that a snapshot should be saved ahead of schedule.
+// Large receives a value when the journal has grown so much that a snapshot should be saved ahead
+// of schedule.
 func (j *Journal) Large() <-chan struct{} { return j.large }
 
-// Checkpoint must be called before a snapshot reads the state, which includes every entry appended so far. The returned function deletes the files
-// with those entries. Call it once the snapshot is stored.
+// Checkpoint must be called before a snapshot reads the state, which includes every entry appended
+// so far. The returned function deletes the files with those entries. Call it once the snapshot is
+// stored.
 func (j *Journal) Checkpoint() (truncate func()) {
 	j.files.Lock()
 	defer j.files.Unlock()
@@ -275,7 +285,8 @@ func (j *Journal) Checkpoint() (truncate func()) {
 			if number >= end {
 				break
 			}
-			// The directory is not synced: a file that returns after a power cut is only replayed again.
+			// The directory is not synced: a file that returns after a power cut is only replayed
+			// again.
 			if err := os.Remove(j.path(number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				j.log.Warn("cannot delete a journal file; retrying after the next snapshot", "err", err)
 				return

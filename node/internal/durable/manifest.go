@@ -10,12 +10,14 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// ManifestSuffix is appended to the path of a journal's directory to get the path of its manifest. Older releases delete journal files without
-// updating the manifest, so the manifest must be removed after such a release has run.
+// ManifestSuffix is appended to the path of a journal's directory to get the path of its manifest.
+// Older releases delete journal files without updating the manifest, so the manifest must be
+// removed after such a release has run.
 const ManifestSuffix = ".manifest"
 
-// manifest is a file that records the synced size of each journal file. It lets the next run distinguish lost data from a write that a crash
-// interrupted. It is kept outside the journal's directory, which may be lost as a whole. It is encoded like the type mark, with fileMagic in the
+// manifest is a file that records the synced size of each journal file. It lets the next run
+// distinguish lost data from a write that a crash interrupted. It is kept outside the journal's
+// directory, which may be lost as a whole. It is encoded like the type mark, with fileMagic in the
 // field note.
 type manifest struct {
 	path string
@@ -36,7 +38,8 @@ func (m *manifest) load() map[uint64]int64 {
 	return maps.Clone(m.sizes)
 }
 
-// raise records the sizes up to which files have been synced. They are only lower bounds, so the manifest is not synced and errors are ignored.
+// raise records the sizes up to which files have been synced. They are only lower bounds, so the
+// manifest is not synced and errors are ignored.
 func (m *manifest) raise(sizes map[uint64]int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -51,7 +54,8 @@ func (m *manifest) raise(sizes map[uint64]int64) {
 	}
 }
 
-// release durably removes from the manifest the files with numbers below end, which are about to be deleted. If that fails, it deletes the manifest.
+// release durably removes from the manifest the files with numbers below end, which are about to be
+// deleted. If that fails, it deletes the manifest.
 func (m *manifest) release(end uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

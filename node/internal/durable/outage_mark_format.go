@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// mark is the content of markFile. It is encoded as one journal record with the following protobuf fields. Unknown fields, and bytes after the record,
-// are ignored.
+// mark is the content of markFile. It is encoded as one journal record with the following protobuf
+// fields. Unknown fields, and bytes after the record, are ignored.
 //
 //	1 note (bytes)   2 the snapshot's writer   3 its number of values   for each journal file: 4 its number, 5 its synced bytes
 type mark struct {

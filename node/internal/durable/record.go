@@ -8,7 +8,8 @@ import (
 	"io"
 )
 
-// A journal file is fileMagic, and then a record for each entry. The checksum covers length and entry. Integers are big endian.
+// A journal file is fileMagic, and then a record for each entry. The checksum covers length and
+// entry. Integers are big endian.
 //
 //	┌─────────────┬────────────┬───────┐
 //	│ CRC-32C (4) │ length (4) │ entry │
@@ -32,7 +33,8 @@ func appendRecord(dst, entry []byte) []byte {
 	return dst
 }
 
-// startsLikeJournal reports whether head is the start of a journal file: it has the magic of any version, or an intact record behind some damage.
+// startsLikeJournal reports whether head is the start of a journal file: it has the magic of any
+// version, or an intact record behind some damage.
 func startsLikeJournal(head []byte) bool {
 	if bytes.HasPrefix(head, []byte(fileMagic[:3])) {
 		return true
@@ -42,8 +44,9 @@ func startsLikeJournal(head []byte) bool {
 	return hasRecord
 }
 
-// readRecords passes the intact entries of a file to the callback each. skipped is the number of bytes that belong to no intact record, and intact is
-// the offset of the first such byte, or else the file's size. synced is the file's size in the manifest, or 0.
+// readRecords passes the intact entries of a file to the callback each. skipped is the number of
+// bytes that belong to no intact record, and intact is the offset of the first such byte, or else
+// the file's size. synced is the file's size in the manifest, or 0.
 func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, skipped int64, err error) {
 	w := window{r: r, room: make([]byte, 4*maxRecord)}
 	if err := w.advance(0); err != nil || len(w.b) < len(fileMagic) {
@@ -66,8 +69,8 @@ func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, sk
 			each(w.b[recordHeader:size])
 			continue
 		}
-		// Clients choose the keys in an entry, and a key can look like a record. So search for a record inside a damaged entry only if the entry's
-		// length is wrong.
+		// Clients choose the keys in an entry, and a key can look like a record. So search for a
+		// record inside a damaged entry only if the entry's length is wrong.
 		switch size = recordSize(w.b); {
 		case aligned && size > len(w.b) && (w.offset >= synced || w.offset+int64(len(w.b)) < synced): // the end of the file is missing
 			size = len(w.b)
@@ -84,7 +87,8 @@ func isRecordBoundary(b []byte, offset int) bool {
 	return offset == len(b) || offset < len(b) && isRecord(b[offset:])
 }
 
-// recordSize returns the size that the header at the start of b declares, or 0 if no record can have it.
+// recordSize returns the size that the header at the start of b declares, or 0 if no record can
+// have it.
 func recordSize(b []byte) int {
 	if len(b) >= recordHeader {
 		if length := binary.BigEndian.Uint32(b[4:]); length > 0 && length <= maxEntry {
@@ -100,7 +104,8 @@ func isRecord(b []byte) bool {
 	return size > 0 && size <= len(b) && crc32.Checksum(b[4:size], castagnoli) == binary.BigEndian.Uint32(b)
 }
 
-// repairLength corrects one byte of the length of the record at the start of b, if that makes its checksum match.
+// repairLength corrects one byte of the length of the record at the start of b, if that makes its
+// checksum match.
 func repairLength(b []byte) bool {
 	for i := 4; i < min(recordHeader, len(b)); i++ {
 		for range 256 { // 256 increments restore the original byte
@@ -113,7 +118,8 @@ func repairLength(b []byte) bool {
 	return false
 }
 
-// window is a read position in a file. b holds the bytes from there on: enough for two records of the maximum size, or else the rest of the file.
+// window is a read position in a file. b holds the bytes from there on: enough for two records of
+// the maximum size, or else the rest of the file.
 type window struct {
 	b      []byte
 	offset int64

@@ -8,9 +8,9 @@ import (
 	"github.com/openclaw/edge/node/internal/durable/numbered"
 )
 
-// A sync that succeeds covers every record that was written before it began, even if earlier syncs failed. Repeating fsync would not achieve
-// that: the kernel reports an error once, and drops the pages. So records stay in memory until they are synced, and are copied to a new file
-// after a failure.
+// A sync that succeeds covers every record that was written before it began, even if earlier syncs
+// failed. Repeating fsync would not achieve that: the kernel reports an error once, and drops the
+// pages. So records stay in memory until they are synced, and are copied to a new file after a failure.
 
 // unsynced tracks the writes that a power failure could still lose.
 type unsynced struct {
@@ -59,7 +59,8 @@ func (j *Journal) syncFiles() (err error) {
 	return nil
 }
 
-// Synced returns how many bytes are synced of each file that this run has written, by name. Tests simulate a power failure with it.
+// Synced returns how many bytes are synced of each file that this run has written, by name. Tests
+// simulate a power failure with it.
 func (j *Journal) Synced() map[string]int64 {
 	j.files.Lock()
 	defer j.files.Unlock()

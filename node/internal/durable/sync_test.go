@@ -17,8 +17,8 @@ import (
 
 var errDisk = errors.New("input/output error")
 
-// faultyDisk tracks what a power failure would leave of a journal. As on Linux, a failed sync drops the changes that it covered, and a later
-// sync succeeds without them.
+// faultyDisk tracks what a power failure would leave of a journal. As on Linux, a failed sync drops
+// the changes that it covered, and a later sync succeeds without them.
 type faultyDisk struct {
 	mu      sync.Mutex
 	fails   func(isDir bool) bool

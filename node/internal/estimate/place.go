@@ -1,7 +1,9 @@
-// Package estimate decides where the estimate of a reservation is, and what a refund or a charge for it changes. It has no clock, lock or I/O.
+// Package estimate decides where the estimate of a reservation is, and what a refund or a charge
+// for it changes. It has no clock, lock or I/O.
 //
-// A bucket does not tell estimates from other usage, so a refund to the wrong bucket would cancel that usage. Package reserve reads a [Scope],
-// asks it for the estimate's [Place], and executes the steps of [Plan].
+// A bucket does not tell estimates from other usage, so a refund to the wrong bucket would cancel
+// that usage. Package reserve reads a [Scope], asks it for the estimate's [Place], and executes the
+// steps of [Plan].
 //
 //	Since the take                                   Place     A refund goes to
 //	nothing, or an edit that keeps the usage         Current   the key's bucket
@@ -11,11 +13,14 @@
 //	the key was reset                                Cleared   nowhere (*)
 //	an edit of the kind, window, clock or key form   SetAside  the bucket that is kept in case the edit is reverted
 //
-// (*) If an edit or a top-up has kept an inactive bucket that still has the estimate, that bucket gets the refund.
+// (*) If an edit or a top-up has kept an inactive bucket that still has the estimate, that bucket
+// gets the refund.
 //
-// A quota's reset with an idempotency key is a credit of its confirmed usage, so its estimates stay Current.
+// A quota's reset with an idempotency key is a credit of its confirmed usage, so its estimates stay
+// Current.
 //
-// A place is never stored, so after a revert an estimate is Current again. Usage above the estimate always counts in the key's current bucket.
+// A place is never stored, so after a revert an estimate is Current again. Usage above the estimate
+// always counts in the key's current bucket.
 package estimate
 
 // Place is where an estimate is now.
@@ -55,7 +60,8 @@ type Source struct {
 	Made    int64  // in Unix seconds; it selects the window
 	TakenAt int64  // in Unix milliseconds; a reset at the same time counts as later
 
-	// Unedited is the counter that today's definition of the quota gives for TakenAt. It tells SetAside from Ended. 0: not read.
+	// Unedited is the counter that today's definition of the quota gives for TakenAt. It tells
+	// SetAside from Ended. 0: not read.
 	Unedited uint32
 
 	// The rest is what the history of edits says about TakenAt.
@@ -84,7 +90,8 @@ func (s *Scope) Locate(e Source) Place {
 	return Ended
 }
 
-// covers reports whether an estimate is from the time of the current window, or from a window whose usage that has taken over.
+// covers reports whether an estimate is from the time of the current window, or from a window whose
+// usage that has taken over.
 func (s *Scope) covers(e *Source) bool {
 	if e.IsSibling {
 		return e.IsMerged || s.IsToppedUp // a top-up names only the minute of its window, so it brings all siblings along

@@ -33,8 +33,9 @@ type Step struct {
 	At     int64 // for Refund and TakeBack, the time of the take; 0: the newest takes
 }
 
-// Plan returns the steps of a change, which add up to c.Tokens. If tryExact is true, the caller first tries limiter.Exact, which replaces the
-// steps if it applies. That can only be decided under the bucket's lock.
+// Plan returns the steps of a change, which add up to c.Tokens. If tryExact is true, the caller
+// first tries limiter.Exact, which replaces the steps if it applies. That can only be decided under
+// the bucket's lock.
 func Plan(p Place, c Change) (steps [2]Step, tryExact bool) {
 	op := AdjustAside
 	within := c.Tokens - c.Excess

@@ -2,8 +2,8 @@ package lifecycle
 
 import "github.com/openclaw/edge/gossip/protocol"
 
-// Data says whether a node has the data that its verdicts need. Unlike a phase, it can go back: a node that has found no source loads again when one
-// appears.
+// Data says whether a node has the data that its verdicts need. Unlike a phase, it can go back: a
+// node that has found no source loads again when one appears.
 //
 //	             gives verdicts   can be ready
 //	Loading      no               no
@@ -50,7 +50,8 @@ type Others struct {
 	ReachesAll  bool // it reaches a majority and all members that have not been replaced
 }
 
-// lacksSource reports whether a store, or a node that this one has never met, may have data that no reachable member has.
+// lacksSource reports whether a store, or a node that this one has never met, may have data that no
+// reachable member has.
 func lacksSource(s Stored, p Others) bool {
 	lacksNodes := (p.LacksVoters || p.MissesSeeds) && !s.standsIn()
 	return s.Unread != "" || p.Unread != 0 || lacksNodes

@@ -1,16 +1,18 @@
-// Package lifecycle says how far a node has started or stopped, and whether it is ready. It has no clock, lock or I/O: package node gathers the facts,
-// and carries out each transition.
+// Package lifecycle says how far a node has started or stopped, and whether it is ready. It has no
+// clock, lock or I/O: package node gathers the facts, and carries out each transition.
 //
 //	Restoring ──▶ Syncing ──▶ AwaitingVote ──▶ Serving      the start, driven by Machine.Step
 //	    └────────────┴─────────────┴──────────────┘
 //	    ▼ Run's context ends, or a part fails
 //	Draining ──▶ Withdrawing ──▶ Leaving ──▶ Saving         the stop, driven by Machine.Stop
 //
-// Phases only advance. An unfinished start goes on during the stop, because only a node that has caught up may save the usage that it has counted.
-// If it has any, it stops waiting for its sources in Saving.
+// Phases only advance. An unfinished start goes on during the stop, because only a node that has
+// caught up may save the usage that it has counted. If it has any, it stops waiting for its sources
+// in Saving.
 //
-// A node is ready from Serving until Leaving, as long as it awaits no Data, has the majority that its limits need, can apply the cluster's limits,
-// and has JWT keys or has failed to fetch them. Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
+// A node is ready from Serving until Leaving, as long as it awaits no Data, has the majority that
+// its limits need, can apply the cluster's limits, and has JWT keys or has failed to fetch them.
+// Those are conditions and not phases, because they come and go. Status.WaitsFor has the exact rule.
 package lifecycle
 
 import "time"
@@ -46,7 +48,8 @@ type Status struct {
 // Phase returns the present phase: that of the stop, once it has begun.
 func (s Status) Phase() Phase { return max(s.start, s.stop) }
 
-// Reached reports whether the node has entered a phase. A stop does not reach the phases of the start that it has skipped.
+// Reached reports whether the node has entered a phase. A stop does not reach the phases of the
+// start that it has skipped.
 func (s Status) Reached(p Phase) bool {
 	if p < Draining {
 		return s.start >= p
@@ -94,7 +97,8 @@ type Machine struct {
 // Status returns the present status.
 func (m *Machine) Status() Status { return m.status }
 
-// Step makes at most one transition of the start. The caller carries it out, and calls Step again with new facts until it returns None.
+// Step makes at most one transition of the start. The caller carries it out, and calls Step again
+// with new facts until it returns None.
 func (m *Machine) Step(now time.Time, p Progress) Transition {
 	t := None
 	hasSynced := p.IsSynced && m.status.data != Loading

@@ -2,7 +2,8 @@ package lifecycle
 
 import "github.com/openclaw/edge/node/api"
 
-// Conditions are the facts that readiness depends on besides the phase. They are read for each query, so that /readyz is never a tick behind.
+// Conditions are the facts that readiness depends on besides the phase. They are read for each
+// query, so that /readyz is never a tick behind.
 type Conditions struct {
 	ReadsStores bool // the restore is under way
 	IsJoining   bool // the node is not a member yet

@@ -2,20 +2,23 @@ package lifecycle
 
 import "time"
 
-// An orchestrator stops an old node as soon as a new one is ready, so the new one must have taken its place by then: in the majority of the refill
-// clock, and in that of the Raft log of strict limits. A node waits for these two votes only once.
+// An orchestrator stops an old node as soon as a new one is ready, so the new one must have taken
+// its place by then: in the majority of the refill clock, and in that of the Raft log of strict
+// limits. A node waits for these two votes only once.
 
 // Prospects says whether a node in AwaitingVote can get its votes.
 type Prospects struct {
 	CanGetVote bool // the cluster has a majority, and all its members can grant votes
-	// MayGetVote is CanGetVote, apart from members of an unknown release. Only a peer can report the release of a dead member, which takes a moment.
+	// MayGetVote is CanGetVote, apart from members of an unknown release. Only a peer can report
+	// the release of a dead member, which takes a moment.
 	MayGetVote bool
 
 	HasStrictVote    bool
 	CanGetStrictVote bool // the node reaches a leader, or takes part in founding the log
 }
 
-// MaxVoteWait returns the time needed to copy the state of strict limits, and to replace several dead voters.
+// MaxVoteWait returns the time needed to copy the state of strict limits, and to replace several
+// dead voters.
 func (m *Machine) MaxVoteWait() time.Duration { return 30*time.Second + 10*m.Lease }
 
 func (m *Machine) beginVoteWait(now time.Time) {

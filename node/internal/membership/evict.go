@@ -10,11 +10,12 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// nonVoterLeases is how long a non-voter stays listed once it is unreachable. It is short, because one that was only cut off joins again.
+// nonVoterLeases is how long a non-voter stays listed once it is unreachable. It is short, because
+// one that was only cut off joins again.
 const nonVoterLeases = 4
 
-// forgetSilent forgets members that have been silent for gossip.forget_after, and non-voters sooner, all the while that this node had a majority.
-// What it slept through does not count.
+// forgetSilent forgets members that have been silent for gossip.forget_after, and non-voters
+// sooner, all the while that this node had a majority. What it slept through does not count.
 func (s *Service) forgetSilent(now time.Time, v *gossip.View) {
 	passed := now.Sub(s.looked)
 	if passed < min(time.Second, s.Settings.Lease/2) {
@@ -46,7 +47,8 @@ func (s *Service) forgetSilent(now time.Time, v *gossip.View) {
 	}
 }
 
-// followVotes logs replacements, and bounds the number of replaced members. before is the state of the previous tick.
+// followVotes logs replacements, and bounds the number of replaced members. before is the state of
+// the previous tick.
 func (s *Service) followVotes(v *gossip.View, before *refill.Authority) {
 	a := s.Refill.State.Load()
 	if a.Majority {
@@ -67,9 +69,10 @@ func (s *Service) followVotes(v *gossip.View, before *refill.Authority) {
 	}
 }
 
-// evictIfDue evicts a silent member after gossip.forget_after. With gossip.voters, it evicts only a member that has lost its vote, because the nodes do
-// not agree on evictions, and evicting a voter could leave two majorities. Such a member goes at once if it has announced its stop, and the cluster
-// has enough voters.
+// evictIfDue evicts a silent member after gossip.forget_after. With gossip.voters, it evicts only a
+// member that has lost its vote, because the nodes do not agree on evictions, and evicting a voter
+// could leave two majorities. Such a member goes at once if it has announced its stop, and the
+// cluster has enough voters.
 func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
 	a := s.Refill.State.Load()
 	wanted := s.Voters()
@@ -91,8 +94,8 @@ func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
 	}
 }
 
-// evict removes an unreachable member in a way that lets it return with its data. Older releases do not support that, so while one is running, evict
-// removes the member for good with Gossip.Forget.
+// evict removes an unreachable member in a way that lets it return with its data. Older releases do
+// not support that, so while one is running, evict removes the member for good with Gossip.Forget.
 func (s *Service) evict(v *gossip.View, node string) error {
 	a, absentSince := s.Refill.State.Load(), s.Limiter.Now()
 	if !allEvict(v.Members, s.Gossip.VersionKnown, a.HasLinkTo) {
@@ -106,18 +109,20 @@ func (s *Service) evict(v *gossip.View, node string) error {
 	return s.Gossip.Evict(node, absentSince)
 }
 
-// allEvict reports whether no running member is too old for evictions. Dead members are never upgraded, so they do not count. Neither
-// does a member that is still joining, because a removal for good cannot be undone.
+// allEvict reports whether no running member is too old for evictions. Dead members are never
+// upgraded, so they do not count. Neither does a member that is still joining, because a removal
+// for good cannot be undone.
 func allEvict(members []gossip.Member, known func(gossip.Member) bool, isRunning func(node string) bool) bool {
 	running := func(m gossip.Member) bool { return isRunning(m.Node) }
 	return peerapi.AllSupport(members, peerapi.EvictionSince, peerapi.Among(running, peerapi.AssumeNewer(known)))
 }
 
-// Rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data after the cluster has removed it as unreachable. It may
-// not if it was absent for longer than the cluster remembers erasures, because its data could bring erased customers back.
+// Rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data
+// after the cluster has removed it as unreachable. It may not if it was absent for longer than the
+// cluster remembers erasures, because its data could bring erased customers back.
 func (s *Service) Rejoin(absentSince time.Time) bool {
-	// absentSince comes from a peer, which cannot count the time before its own start. Prefer the time when this node last had a majority, if that is
-	// earlier.
+	// absentSince comes from a peer, which cannot count the time before its own start. Prefer the
+	// time when this node last had a majority, if that is earlier.
 	if own := s.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() {
 		absentSince = time.UnixMilli(own)
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
-// Forget removes a member, or the stored values of a node that is none, on an operator's request. Errors are of type *api.Refusal.
+// Forget removes a member, or the stored values of a node that is none, on an operator's request.
+// Errors are of type *api.Refusal.
 func (s *Service) Forget(node string, force bool) error {
 	a := s.Refill.State.Load()
 	switch {

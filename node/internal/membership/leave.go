@@ -17,12 +17,14 @@ import (
 const (
 	stoppingTimeout = time.Second
 
-	// minKeptVoters is the lowest gossip.voters at which a stopping node keeps its vote. Of two voters, the other would have no majority.
+	// minKeptVoters is the lowest gossip.voters at which a stopping node keeps its vote. Of two
+	// voters, the other would have no majority.
 	minKeptVoters = 3
 )
 
-// Withdraw gives up this node's votes once it has stopped serving, and reports whether it has. If not, the node has to Stay. Gossip must still be
-// running, unless the cause of the stop is that it has failed.
+// Withdraw gives up this node's votes once it has stopped serving, and reports whether it has. If
+// not, the node has to Stay. Gossip must still be running, unless the cause of the stop is that it
+// has failed.
 func (s *Service) Withdraw(ctx context.Context, cause error) (leaves bool) {
 	if !s.isNeeded(ctx) {
 		return s.tryLeave(ctx, cause)
@@ -40,8 +42,9 @@ func (s *Service) Stay(ctx context.Context) {
 	}
 }
 
-// isNeeded reports whether this node has to keep its vote, because fewer than gossip.voters other voters keep running. During an upgrade or a
-// rollback it does not, because older releases rely on nodes that leave.
+// isNeeded reports whether this node has to keep its vote, because fewer than gossip.voters other
+// voters keep running. During an upgrade or a rollback it does not, because older releases rely on
+// nodes that leave.
 func (s *Service) isNeeded(ctx context.Context) bool {
 	wanted := s.Voters()
 	if wanted < minKeptVoters || s.reachesOlder() {
@@ -51,7 +54,8 @@ func (s *Service) isNeeded(ctx context.Context) bool {
 	return running < wanted
 }
 
-// tryLeave gives up this node's votes unless the others need them for a majority, and reports whether it has.
+// tryLeave gives up this node's votes unless the others need them for a majority, and reports
+// whether it has.
 func (s *Service) tryLeave(ctx context.Context, cause error) bool {
 	s.Strict.Leave(s.Refill.State.Load().CanLeave())
 	s.Storage.HandOver(ctx)
@@ -63,8 +67,8 @@ func (s *Service) tryLeave(ctx context.Context, cause error) bool {
 	return spared && joined && s.Strict.Retire()
 }
 
-// canBeSpared reports whether the cluster keeps its majority if this node leaves. While a voter is missing, the answer depends on which other nodes are
-// stopping.
+// canBeSpared reports whether the cluster keeps its majority if this node leaves. While a voter is
+// missing, the answer depends on which other nodes are stopping.
 func (s *Service) canBeSpared(ctx context.Context) bool {
 	a := s.Refill.State.Load()
 	_, missing := a.Votes()
@@ -75,8 +79,9 @@ func (s *Service) canBeSpared(ctx context.Context) bool {
 	return running > len(missing)+silent
 }
 
-// askVoters counts the other reachable voters that keep running, and those that do not respond. Each node is Withdrawing before it asks, so of two
-// nodes that stop together, at least one learns of the other.
+// askVoters counts the other reachable voters that keep running, and those that do not respond.
+// Each node is Withdrawing before it asks, so of two nodes that stop together, at least one learns
+// of the other.
 func (s *Service) askVoters(ctx context.Context) (int, int) {
 	a := s.Refill.State.Load()
 	ctx, cancel := context.WithTimeout(ctx, stoppingTimeout)
@@ -103,8 +108,9 @@ func (s *Service) askVoters(ctx context.Context) (int, int) {
 	return int(running.Load()), int(silent.Load())
 }
 
-// logStaying logs why a stopping node remains a member of the cluster. reachable is the number of reachable members, including this node. The last node
-// of a shutdown logs no warning, because no other node is affected. If it is merely cut off, the others report it as missing.
+// logStaying logs why a stopping node remains a member of the cluster. reachable is the number of
+// reachable members, including this node. The last node of a shutdown logs no warning, because no
+// other node is affected. If it is merely cut off, the others report it as missing.
 func logStaying(log *slog.Logger, reachable int) {
 	if reachable <= 1 {
 		log.Info("stopping without leaving the cluster: no other member is reachable")
@@ -113,8 +119,9 @@ func logStaying(log *slog.Logger, reachable int) {
 	log.Warn("stopping without leaving the cluster: another member is unreachable, and the remaining nodes would lose their majority")
 }
 
-// answerIsStopping responds with one byte if this node is stopping, and otherwise with none. With gossip.voters, a node that is still starting
-// responds like one that stops, because it cannot take the caller's place yet.
+// answerIsStopping responds with one byte if this node is stopping, and otherwise with none. With
+// gossip.voters, a node that is still starting responds like one that stops, because it cannot take
+// the caller's place yet.
 func (s *Service) answerIsStopping([]byte) ([]byte, error) {
 	if status := s.Status(); status.Reached(lifecycle.Withdrawing) || s.Voters() > 0 && !status.Reached(lifecycle.Serving) {
 		return []byte{1}, nil
@@ -122,7 +129,8 @@ func (s *Service) answerIsStopping([]byte) ([]byte, error) {
 	return nil, nil
 }
 
-// announceStop tells the reachable members that this run allows no more requests. One that misses the call treats the stop as a crash.
+// announceStop tells the reachable members that this run allows no more requests. One that misses
+// the call treats the stop as a crash.
 func (s *Service) announceStop(ctx context.Context) {
 	a, request := s.Refill.State.Load(), binary.BigEndian.AppendUint64(nil, s.Writer)
 	ctx, cancel := context.WithTimeout(ctx, stoppingTimeout)
@@ -136,7 +144,8 @@ func (s *Service) announceStop(ctx context.Context) {
 	telling.Wait()
 }
 
-// answerStopped handles the call of announceStop. The request is the caller's writer ID, in eight bytes.
+// answerStopped handles the call of announceStop. The request is the caller's writer ID, in eight
+// bytes.
 func (s *Service) answerStopped(request []byte) ([]byte, error) {
 	if len(request) < 8 {
 		return nil, errors.New("the announcement of a stop has no writer")

@@ -1,5 +1,6 @@
-// Package membership decides when this node and others leave the cluster, and whether this node may return. Package gossip keeps the list of members,
-// and package refill their votes. refill/DESIGN.md has the rules.
+// Package membership decides when this node and others leave the cluster, and whether this node may
+// return. Package gossip keeps the list of members, and package refill their votes.
+// refill/DESIGN.md has the rules.
 //
 //	leave.go   whether a stopping node leaves, or keeps its vote
 //	evict.go   removing silent members, and rejoining
@@ -22,7 +23,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// Service is one node's part in the membership. All exported fields must be set before its first use. It is safe for concurrent use, except for Tick.
+// Service is one node's part in the membership. All exported fields must be set before its first
+// use. It is safe for concurrent use, except for Tick.
 type Service struct {
 	Settings *config.Config
 	Writer   uint64 // the ID of this run of the node
@@ -45,7 +47,8 @@ type Service struct {
 	votersAdvice votersAdvice
 }
 
-// Open is called before the first Tick. endedMS is when the previous run ended, in Unix milliseconds, or 0.
+// Open is called before the first Tick. endedMS is when the previous run ended, in Unix
+// milliseconds, or 0.
 func (s *Service) Open(endedMS int64, wasMember bool) {
 	s.inMajorityAt.Store(endedMS)
 	if wasMember {

@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// A node cannot tell a restart from a scale-down, nor a first start from a partition. The setting gossip.voters tells it how large the cluster is
-// meant to be. See "A cluster of a known size" in refill/DESIGN.md.
+// A node cannot tell a restart from a scale-down, nor a first start from a partition. The setting
+// gossip.voters tells it how large the cluster is meant to be. See "A cluster of a known size" in
+// refill/DESIGN.md.
 
 // Voters returns gossip.voters, or 0 if it is not set or does not apply to this node.
 func (s *Service) Voters() int { return int(s.Refill.Voters.Load()) }
@@ -20,8 +21,9 @@ func (s *Service) SetVoters(count int) {
 	}
 }
 
-// reachesOlder reports whether a reachable voter runs a release without gossip.voters. Dead members are never upgraded, so they do not count.
-// Neither does a member that is still joining, which would make a needed voter leave.
+// reachesOlder reports whether a reachable voter runs a release without gossip.voters. Dead members
+// are never upgraded, so they do not count. Neither does a member that is still joining, which
+// would make a needed voter leave.
 func (s *Service) reachesOlder() bool {
 	a := s.Refill.State.Load()
 	reachableVoters := func(m gossip.Member) bool { return !m.NonVoter && a.Reaches(m.Node) }
@@ -30,8 +32,8 @@ func (s *Service) reachesOlder() bool {
 
 // votersAdvice is the state of adviseVoters.
 type votersAdvice struct {
-	// delay is how long the advice must apply before it is logged. It is a minute after a restart, which may be part of an upgrade: the
-	// setting cannot be added before that has ended.
+	// delay is how long the advice must apply before it is logged. It is a minute after a restart,
+	// which may be part of an upgrade: the setting cannot be added before that has ended.
 	delay time.Duration
 	since time.Time // when the advice last did not apply
 	given bool

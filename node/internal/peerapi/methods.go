@@ -2,8 +2,9 @@ package peerapi
 
 import "github.com/openclaw/edge/gossip"
 
-// The calls between members. Each comment says what the caller wants. The formats of the request and the response are described at the handler,
-// which node/assemble.go registers. Package gossip reserves method 0.
+// The calls between members. Each comment says what the caller wants. The formats of the request
+// and the response are described at the handler, which node/assemble.go registers. Package gossip
+// reserves method 0.
 const (
 	MethodCommit        gossip.Method = 1 // journal an administrative write
 	MethodConfirmLack   gossip.Method = 2 // confirm that you have no record of a reservation

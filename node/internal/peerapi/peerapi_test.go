@@ -64,7 +64,8 @@ func TestNoOtherPackageHasSuchNumbers(t *testing.T) {
 	}
 }
 
-// The search is textual. It finds the Version of a variable named m, and any Version that is compared with a feature's constant.
+// The search is textual. It finds the Version of a variable named m, and any Version that is
+// compared with a feature's constant.
 func TestNoOtherPackageComparesVersions(t *testing.T) {
 	allowed := []string{
 		"agreement/upgrade.go: m.Version == 0",                         // only decides whether a member is silent
@@ -80,7 +81,8 @@ func TestNoOtherPackageComparesVersions(t *testing.T) {
 	}
 }
 
-// search returns the matches of a pattern in the other packages below node, without their tests. Each has the form "path: text".
+// search returns the matches of a pattern in the other packages below node, without their tests.
+// Each has the form "path: text".
 func search(t *testing.T, pattern string) (matches []string) {
 	t.Helper()
 	expression := regexp.MustCompile(pattern)

@@ -1,9 +1,10 @@
 package peerapi
 
-// The first gossip version with each feature. Pass it to Supports or AllSupport. A new feature raises protocol.Version, and gets a line here.
+// The first gossip version with each feature. Pass it to Supports or AllSupport. A new feature
+// raises protocol.Version, and gets a line here.
 //
-// Packages crdt and gossip cannot import this one. The versions of limit settings are in crdt/versions.go, and those of the transport in
-// gossip/protocol/version.go.
+// Packages crdt and gossip cannot import this one. The versions of limit settings are in
+// crdt/versions.go, and those of the transport in gossip/protocol/version.go.
 const (
 	SharedClockSince = 1 // has the refill clock that is not a sum of parts
 	OwnWindowsSince  = 1 // supports the windows for which crdt.Window.Own is true
@@ -43,6 +44,7 @@ const (
 
 	RecentCellsSince = 12 // asks for the whole bucket of a sliding window if it cannot use a single slot
 
-	// Version 13 stores reservations with their buckets. It has no constant, because the nodes with the highest version own all segments anyway.
-	// Version 14 only changes the audits of package gossip.
+	// Version 13 stores reservations with their buckets. It has no constant, because the nodes with
+	// the highest version own all segments anyway. Version 14 only changes the audits of package
+	// gossip.
 )

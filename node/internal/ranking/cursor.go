@@ -7,11 +7,13 @@ import (
 	"hash/crc32"
 )
 
-// A cursor holds the last entry of a page, so nodes keep no state for it, and any node can continue. It is in URL-safe base64:
+// A cursor holds the last entry of a page, so nodes keep no state for it, and any node can
+// continue. It is in URL-safe base64:
 //
 //	checksum (4 bytes) | up (8) | down (8) | subject
 //
-// The checksum also covers the order and the prefix. A cursor that is cut short, or belongs to another ranking, would skip or repeat subjects.
+// The checksum also covers the order and the prefix. A cursor that is cut short, or belongs to
+// another ranking, would skip or repeat subjects.
 const cursorHeader = 20
 
 // orderInChecksum is part of the format, which began with a boolean.

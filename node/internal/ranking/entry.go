@@ -23,7 +23,8 @@ func (e *Entry) setTotals(up, down int64) {
 
 func (e *Entry) hasVotes() bool { return e.Up+e.Down > 0 }
 
-// bestFirst is the order of a ranking, which is the same on every node: by the Wilson bound, then by score, then by name.
+// bestFirst is the order of a ranking, which is the same on every node: by the Wilson bound, then
+// by score, then by name.
 func bestFirst(a, b *Entry) int {
 	if a.Wilson != b.Wilson {
 		return cmp.Compare(b.Wilson, a.Wilson)

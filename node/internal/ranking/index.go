@@ -13,7 +13,8 @@ import (
 const (
 	degree = 32
 
-	// sortedPerSeek is about how many entries can be found by name and sorted in the time of one seek in the ranking.
+	// sortedPerSeek is about how many entries can be found by name and sorted in the time of one
+	// seek in the ranking.
 	sortedPerSeek = 8
 )
 
@@ -54,7 +55,8 @@ func (x *Index) Set(e *Entry, up, down int64) {
 	}
 }
 
-// ReadByName fills a buffer with the first entries whose names sort after the given one, and returns their number.
+// ReadByName fills a buffer with the first entries whose names sort after the given one, and
+// returns their number.
 func (x *Index) ReadByName(buffer []Entry, after string) (n int) {
 	x.byName.AscendGreaterOrEqual(&Entry{Subject: after + "\x00"}, func(e *Entry) bool {
 		buffer[n] = *e
@@ -95,15 +97,17 @@ func (q *Query) compare(a, b *Entry) int {
 
 func (q *Query) isUnread(e *Entry) bool { return q.After == nil || q.compare(q.After, e) < 0 }
 
-// Page returns up to q.Count entries, and whether more follow. Its cost does not depend on the number of earlier pages.
+// Page returns up to q.Count entries, and whether more follow. Its cost does not depend on the
+// number of earlier pages.
 func (x *Index) Page(q Query) (page []*Entry, more bool) {
 	q.Count = max(0, q.Count)
 	page = x.find(&q)
 	return page[:min(len(page), q.Count)], len(page) > q.Count
 }
 
-// find returns at least a page and the entry after it, if they exist. It walks the ranking, where tied entries are sorted by name, so it skips
-// those without the prefix in at most two seeks a tie. That is slow for a prefix that is rare or ranks far down. So whenever the effort has doubled,
+// find returns at least a page and the entry after it, if they exist. It walks the ranking, where
+// tied entries are sorted by name, so it skips those without the prefix in at most two seeks a tie.
+// That is slow for a prefix that is rare or ranks far down. So whenever the effort has doubled,
 // find sorts the entries with the prefix instead, if that costs no more.
 func (x *Index) find(q *Query) (page []*Entry) {
 	tree := x.byRank
@@ -148,7 +152,8 @@ func (x *Index) find(q *Query) (page []*Entry) {
 	return page
 }
 
-// sortPrefix returns all unread entries of a query in order, unless more than limit entries have its prefix.
+// sortPrefix returns all unread entries of a query in order, unless more than limit entries have
+// its prefix.
 func (x *Index) sortPrefix(q *Query, limit int) (all []*Entry, ok bool) {
 	x.byName.AscendRange(&Entry{Subject: q.Prefix}, &Entry{Subject: q.Prefix + lastName}, func(e *Entry) bool {
 		all = append(all, e)

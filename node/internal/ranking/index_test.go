@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// filled returns an index of subjects in three categories. Most have few votes, so there are long ties, and some have none.
+// filled returns an index of subjects in three categories. Most have few votes, so there are long
+// ties, and some have none.
 func filled(subjects int) (*Index, []*Entry) {
 	x, r := New(), rand.New(rand.NewPCG(1, 1))
 	all := []*Entry{{Subject: "a"}, {Subject: "b/"}, {Subject: "b/ü"}, {Subject: "b0"}}
@@ -65,7 +66,8 @@ func TestPagesEqualASortedList(t *testing.T) {
 	}
 }
 
-// addNewcomers adds 2,000 subjects with the prefix new/ and so few votes that most others rank above them.
+// addNewcomers adds 2,000 subjects with the prefix new/ and so few votes that most others rank
+// above them.
 func addNewcomers(x *Index) {
 	for i := range int64(2000) {
 		x.Set(&Entry{Subject: fmt.Sprint("new/", i)}, i%2, 1+i%3)

@@ -61,7 +61,8 @@ func (h *header) readHeader(cells []string) (found bool, err error) {
 	return true, nil
 }
 
-// cell returns the text of a row in one of voteColumns or totalColumns. Cells that are missing at the end of a row count as empty.
+// cell returns the text of a row in one of voteColumns or totalColumns. Cells that are missing at
+// the end of a row count as empty.
 func (h *header) cell(row []string, column int) string {
 	if h.places[column] >= len(row) {
 		return ""

@@ -51,7 +51,8 @@ type Options struct {
 	Memory       *memory.Estimate // is given the need of each row; may be nil
 }
 
-// The heap that an import needs, in bytes and without names. It includes what package rating derives from a File.
+// The heap that an import needs, in bytes and without names. It includes what package rating
+// derives from a File.
 const (
 	workingPerSubject = 170
 	workingPerVote    = 24 // once for each row, and once for each place in Subject.Votes
@@ -62,7 +63,8 @@ const (
 	dataPerVote    = 25
 )
 
-// A damaged rater is an error, because no import can be undone, and the corrected file would add each vote again under the right name.
+// A damaged rater is an error, because no import can be undone, and the corrected file would add
+// each vote again under the right name.
 const damageAdvice = "correct the file, or if these are the real raters, use --accept-raters (over HTTP, ?accept_raters=true)"
 
 // personalNames look like missing values, but programs spell those differently.
@@ -239,7 +241,8 @@ func (r *reader) vote(cell string) (int8, error) {
 	return 0, fmt.Errorf("invalid vote %.64q; use 1 or up, and -1 or down; convert stars to these, and leave out withdrawn votes", api.Redact(cell))
 }
 
-// total reads a number of votes. Pivot tables leave a cell empty for 0, and accounting formats show a dash.
+// total reads a number of votes. Pivot tables leave a cell empty for 0, and accounting formats show
+// a dash.
 func (r *reader) total(cell string) (int64, error) {
 	if cell == "" || sheet.IsDash(cell) {
 		return 0, nil

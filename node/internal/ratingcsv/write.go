@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
-// Write writes the totals of subjects so that Read recovers them, and a spreadsheet evaluates no name as a formula.
+// Write writes the totals of subjects so that Read recovers them, and a spreadsheet evaluates no
+// name as a formula.
 func Write(w io.Writer, subjects iter.Seq[Subject]) error {
 	out := csv.NewWriter(w)
 	if err := out.Write(totalColumns); err != nil {

@@ -12,7 +12,8 @@ import (
 
 const addressesFile = "addresses.json"
 
-// checkWritable returns an error if files cannot be created in dir, unless its disk is full or read-only.
+// checkWritable returns an error if files cannot be created in dir, unless its disk is full or
+// read-only.
 func checkWritable(dir string) error {
 	if dir == "" {
 		return nil
@@ -28,7 +29,8 @@ func checkWritable(dir string) error {
 }
 
 // writeAddresses puts the file in place whole: a program that polls for it never reads half of it.
-// If the disk is full or read-only, the node offers the content on a socket instead, until stop is called. stop is never nil.
+// If the disk is full or read-only, the node offers the content on a socket instead, until stop is
+// called. stop is never nil.
 func writeAddresses(dir string, a config.Addresses, certs *certificates) (stop func(), err error) {
 	if dir == "" {
 		return func() {}, nil

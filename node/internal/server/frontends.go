@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/connmem"
 )
 
-// newFrontEnds reads the tokens, the config file and the certificates, and creates what answers requests. It binds no port.
+// newFrontEnds reads the tokens, the config file and the certificates, and creates what answers
+// requests. It binds no port.
 func (s *Server) newFrontEnds() (err error) {
 	if s.gate, err = access.New(s.Settings, s.Log); err != nil {
 		return err
@@ -72,7 +73,8 @@ func (s *Server) NewFrontEnds() (FrontEnds, error) {
 	return FrontEnds{API: own.api, Envoy: own.envoy, Metrics: own.metrics.handler(), Redis: own.serveRedis}, nil
 }
 
-// ReloadFrom does what POST /-/reload does, with any file. It is for tests in virtual time, where watching a file would stop the clock.
+// ReloadFrom does what POST /-/reload does, with any file. It is for tests in virtual time, where
+// watching a file would stop the clock.
 func (s *Server) ReloadFrom(path string, force bool) (api.Reloaded, error) {
 	r := &reloader{Config: s.Config, report: s.report, file: path}
 	r.Applier.Applied.RatingsLimit = s.API.Ratings.RatingsLimit()

@@ -15,7 +15,8 @@ type TestNode struct {
 	Server *Server
 }
 
-// NewNode calls node.New. It is set in node_test.go, because only an external test can import package node.
+// NewNode calls node.New. It is set in node_test.go, because only an external test can import
+// package node.
 var NewNode func(config.Config) (TestNode, error)
 
 // running is the Server of a node that serves on free loopback ports until the test ends.

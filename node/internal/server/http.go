@@ -14,8 +14,8 @@ import (
 )
 
 // Bounds of one connection; how many there may be: node/listen. A take is answered in microseconds:
-// what is slower than this is the client, or silent, and is cut off. One deadline serves header and body: another one would cost
-// every request a third of what the take does.
+// what is slower than this is the client, or silent, and is cut off. One deadline serves header and
+// body: another one would cost every request a third of what the take does.
 const (
 	callTimeout = 5 * time.Second
 	idleTimeout = 2 * time.Minute
@@ -23,7 +23,8 @@ const (
 	maxHeader   = 32 << 10
 )
 
-// fastPath serves simple requests for decisions itself, unless the config turns that off. It returns the other connections for net/http.
+// fastPath serves simple requests for decisions itself, unless the config turns that off. It
+// returns the other connections for net/http.
 func (s *Server) fastPath(l net.Listener, h http.Handler, certs *certificates) net.Listener {
 	if s.Settings.NoFastPath {
 		return certs.listener(l)

@@ -27,7 +27,8 @@ type ports struct {
 	grpc                        *grpcDoor
 }
 
-// bindAll binds all listeners or none, and checks that their addresses can be written to the data directory.
+// bindAll binds all listeners or none, and checks that their addresses can be written to the data
+// directory.
 func (s *Server) bindAll() (err error) {
 	cfg, p := s.Settings, &s.ports
 	defer func() {
@@ -173,8 +174,8 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	g.Go(func() error { return s.watchdog(ctx) })
 }
 
-// startLevel is of what is said at each start. On a node that only this machine reaches, without tokens and without Envoy, the program's greeting is
-// enough.
+// startLevel is of what is said at each start. On a node that only this machine reaches, without
+// tokens and without Envoy, the program's greeting is enough.
 func (s *Server) startLevel() slog.Level {
 	if cfg := s.Settings; access.Loopback(cfg.HTTP) && cfg.APITokenEnv == "" && cfg.AdminTokenEnv == "" && cfg.Envoy == nil {
 		return slog.LevelDebug

@@ -33,7 +33,8 @@ func TestAMissingConfigIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// Users sometimes write a secret into a setting that expects the name of a file or a variable. The secret must not appear in the log.
+// Users sometimes write a secret into a setting that expects the name of a file or a variable. The
+// secret must not appear in the log.
 func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 	const secret = "0123456789abcdef0123456789abcdef"
 	for _, setting := range []string{

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/listen"
 )
 
-// metrics is everything on /metrics: Config.Metrics, and the metrics of the process and the listeners. Each front end registers its own.
+// metrics is everything on /metrics: Config.Metrics, and the metrics of the process and the
+// listeners. Each front end registers its own.
 type metrics struct {
 	registry *prometheus.Registry
 	grpc     *prometheus.HistogramVec

@@ -18,9 +18,10 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 )
 
-// reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
-// content or that of an address list changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
-// Limits, gossip keys, voters and the join list, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
+// reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its content
+// or that of an address list changes. A bad file leaves the limits in force, is logged and sets the
+// metric to 0. Limits, gossip keys, voters and the join list, Envoy's rules, the webhook and jwt
+// are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	Config // a copy, because Applier remembers the file that it has applied
 
@@ -81,7 +82,8 @@ func (r *reloader) read() (c config.Config, warnings []string, err error) {
 	return c, warnings, err
 }
 
-// now reloads, whether or not the files have changed. With force the limits hold whatever the cluster's version is.
+// now reloads, whether or not the files have changed. With force the limits hold whatever the
+// cluster's version is.
 func (r *reloader) now(cause string, force bool) (api.Reloaded, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +120,8 @@ func (r *reloader) changed() {
 	}
 }
 
-// retryIfActive reloads a rejected file once its version has become active through another node, so that the rejection does not outlive its reason.
+// retryIfActive reloads a rejected file once its version has become active through another node, so
+// that the rejection does not outlive its reason.
 func (r *reloader) retryIfActive() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +131,8 @@ func (r *reloader) retryIfActive() {
 	}
 }
 
-// warnOfTokens logs a fault in the tokens that c names. They are read only at a start, which may be weeks away.
+// warnOfTokens logs a fault in the tokens that c names. They are read only at a start, which may be
+// weeks away.
 func (r *reloader) warnOfTokens(c *config.Config) {
 	if !hasAPI(r.Settings) {
 		return
@@ -206,8 +210,8 @@ func withoutLabels(warnings []string) api.Lines {
 	return api.LinesOf(lines)
 }
 
-// warnOfOpenCharges warns if whoever reaches the gRPC port can put a customer into debt. Over HTTP a charge needs the API token, but Envoy
-// sends its charges with its takes.
+// warnOfOpenCharges warns if whoever reaches the gRPC port can put a customer into debt. Over HTTP
+// a charge needs the API token, but Envoy sends its charges with its takes.
 func (r *reloader) warnOfOpenCharges(domains map[string][]config.EnvoyRule) {
 	cfg := r.Settings
 	if cfg.APIRequireToken || access.Loopback(cfg.GRPC) {

@@ -1,5 +1,6 @@
-// Package server is the daemon around a node: its listeners, their TLS, the reloading of files, and systemd's notifications. It gets what it needs
-// of the node through [Config]. An embedded node uses only the reloading, unless it sets ServeAPI.
+// Package server is the daemon around a node: its listeners, their TLS, the reloading of files, and
+// systemd's notifications. It gets what it needs of the node through [Config]. An embedded node
+// uses only the reloading, unless it sets ServeAPI.
 //
 //	server.go       Config, and what Open, Run and Close do
 //	frontends.go    creates the HTTP API and Envoy's service, and what they share
@@ -16,9 +17,11 @@
 // To add a listener, follow the Redis port:
 //
 //  1. Give it a field in ports, and a line in bindAll, unbind and listen, all in listen.go.
-//  2. Parse its protocol in a package of its own. A file like redis.go gives that package TLS and the tokens, and serves it until the stop.
+//  2. Parse its protocol in a package of its own. A file like redis.go gives that package TLS and
+//     the tokens, and serves it until the stop.
 //  3. Add its address to config.Config and config.Addresses, and its flag to cmd/openclaw-edge/main.go.
-//  4. Declare its listen.Share, which limits its connections. Add that to listen.NewRefused, which counts the refused ones.
+//  4. Declare its listen.Share, which limits its connections. Add that to listen.NewRefused, which
+//     counts the refused ones.
 package server
 
 import (
@@ -47,8 +50,8 @@ type Config struct {
 	Settings *config.Config // what the node was started with, including its flags
 	Log      *slog.Logger
 
-	// API holds the parts of the node that the HTTP API calls. The Server adds the settings and its own parts.
-	// The gRPC and Redis ports share its Limiter, Reservations, Audit and Tokens.
+	// API holds the parts of the node that the HTTP API calls. The Server adds the settings and its
+	// own parts. The gRPC and Redis ports share its Limiter, Reservations, Audit and Tokens.
 	API        httpapi.Config
 	Metrics    prometheus.Collector // the node's own, which /metrics includes
 	Memory     *memory.Budget
@@ -63,7 +66,8 @@ type Config struct {
 	StrictObstacle func() string    // names the nodes for which the first strict limit will wait, or returns ""
 }
 
-// Server connects one node to its callers, its files and systemd. Call Open, then Run, then Close. The other methods are safe for concurrent use at any time.
+// Server connects one node to its callers, its files and systemd. Call Open, then Run, then Close.
+// The other methods are safe for concurrent use at any time.
 type Server struct {
 	Config
 	report  *report
@@ -94,8 +98,9 @@ func New(cfg Config) *Server { return &Server{Config: cfg, report: new(report)} 
 func hasAPI(c *config.Config) bool    { return !c.NoListen || c.ServeAPI }
 func defersAPI(c *config.Config) bool { return c.NoListen && c.DeferAPI }
 
-// Open does everything that can fail on the node's settings: it reads the tokens, certificates and config file, and binds the ports. The node calls it
-// before gossip starts, so that such a failure changes no roster. After an error, nothing is left open.
+// Open does everything that can fail on the node's settings: it reads the tokens, certificates and
+// config file, and binds the ports. The node calls it before gossip starts, so that such a failure
+// changes no roster. After an error, nothing is left open.
 func (s *Server) Open() (err error) {
 	if !hasAPI(s.Settings) {
 		s.reload, err = newReloader(&s.Config, s.report)
@@ -117,8 +122,9 @@ func (s *Server) Close() {
 	}
 }
 
-// Run serves the listeners, writes addresses.json and watches the files. It returns when ctx is done and all of that has stopped, or when a
-// listener has failed. An embedded node leaves metrics, gRPC, signals and systemd to its program.
+// Run serves the listeners, writes addresses.json and watches the files. It returns when ctx is
+// done and all of that has stopped, or when a listener has failed. An embedded node leaves metrics,
+// gRPC, signals and systemd to its program.
 //
 //	goroutine        owns                  leaves
 //	api, metrics     a listener each       after a drain of api and Shutdown, each within stopTimeout, one after the other
@@ -165,7 +171,8 @@ func (s *Server) startedWithoutPorts() {
 	}
 }
 
-// Describe adds the state of the TLS files, and the settings that await a restart, to the facts from which findings are derived.
+// Describe adds the state of the TLS files, and the settings that await a restart, to the facts
+// from which findings are derived.
 func (s *Server) Describe(facts *findings.State) {
 	facts.TLSRejected = s.report.tlsRejected.Load()
 	if dates := s.report.expiries.Load(); dates != nil {

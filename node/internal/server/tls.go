@@ -114,8 +114,8 @@ func (c *certificates) awaitReload(ctx context.Context) bool {
 	}
 }
 
-// tlsIdentity is the part of addresses.json by which commands on this machine verify the node. The fingerprint is that of the active certificate,
-// so that they also work while the files are invalid.
+// tlsIdentity is the part of addresses.json by which commands on this machine verify the node. The
+// fingerprint is that of the active certificate, so that they also work while the files are invalid.
 type tlsIdentity struct {
 	Fingerprint string `json:"tls_sha256,omitempty"`
 	Cert        string `json:"tls_cert,omitempty"`
@@ -172,8 +172,10 @@ func (c *certificates) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error
 	return active, nil
 }
 
-// acceptOwnCertificate returns a config for mutual TLS that verifies the node's own certificate as of the last moment when it was valid. Commands on this
-// machine present it, and must be able to report that it has expired. It takes the node's private key, and other certificates are verified as usual.
+// acceptOwnCertificate returns a config for mutual TLS that verifies the node's own certificate as
+// of the last moment when it was valid. Commands on this machine present it, and must be able to
+// report that it has expired. It takes the node's private key, and other certificates are verified
+// as usual.
 func acceptOwnCertificate(active *tls.Config, validUntil time.Time) *tls.Config {
 	c := active.Clone()
 	c.ClientAuth = tls.RequireAnyClientCert // VerifyConnection does the rest

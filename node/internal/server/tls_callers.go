@@ -42,13 +42,15 @@ func (f *tlsFailures) isDue(cause handshake.Cause, now time.Time) bool {
 	return true
 }
 
-// watchHandshakes passes on the results of the handshakes of a listener's TLS connections. The fast path also returns those that have failed.
+// watchHandshakes passes on the results of the handshakes of a listener's TLS connections. The fast
+// path also returns those that have failed.
 type watchHandshakes struct{ net.Listener }
 
 func (l watchHandshakes) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if secure, ok := c.(*tls.Conn); ok {
-		// The handshake runs once, under the server's deadline, and both callers get its result. It ends with the connection at the latest.
+		// The handshake runs once, under the server's deadline, and both callers get its result. It
+		// ends with the connection at the latest.
 		go func() { handshake.Of(secure).Finished(secure.Handshake()) }() //nolint:noctx // the server's call has the context
 	}
 	return c, err

@@ -16,7 +16,8 @@ import (
 // in several steps.
 const settle = 100 * time.Millisecond
 
-// maxSettle bounds the wait for a quiet directory. A log file beside the config would otherwise postpone a reload for ever.
+// maxSettle bounds the wait for a quiet directory. A log file beside the config would otherwise
+// postpone a reload for ever.
 const maxSettle = 2 * time.Second
 
 // watcher listens to SIGHUP and to the file's directory from now on; the function returned

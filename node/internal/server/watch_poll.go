@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// pollEvery is the interval at which the watched files are polled. A change is reported after one to two intervals.
+// pollEvery is the interval at which the watched files are polled. A change is reported after one
+// to two intervals.
 const pollEvery = 250 * time.Millisecond
 
-// filePoller finds the changes that raise no event in a file's directory: behind symbolic links, in a directory that was replaced, or on a
-// mount. Each poll resolves the whole path again, so there are no watches to keep in step with the links.
+// filePoller finds the changes that raise no event in a file's directory: behind symbolic links, in
+// a directory that was replaced, or on a mount. Each poll resolves the whole path again, so there
+// are no watches to keep in step with the links.
 type filePoller struct {
 	paths      []string
 	last       []os.FileInfo // nil for a missing file
@@ -21,8 +23,8 @@ func newFilePoller(paths []string) filePoller {
 	return filePoller{paths: paths, last: statAll(paths)}
 }
 
-// poll reports whether a file has changed and all files have then stayed the same for one interval. The delay avoids loading a half-written file, which
-// may happen to be valid.
+// poll reports whether a file has changed and all files have then stayed the same for one interval.
+// The delay avoids loading a half-written file, which may happen to be valid.
 func (p *filePoller) poll() bool {
 	now := statAll(p.paths)
 	wasChanging := p.isChanging

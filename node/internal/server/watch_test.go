@@ -129,7 +129,8 @@ func TestRulesForEnvoyNeedARestartWhereGRPCIsOff(t *testing.T) {
 	}
 }
 
-// A log file in a watched directory wakes the watcher with every line. So a wake-up must log nothing unless a file has changed.
+// A log file in a watched directory wakes the watcher with every line. So a wake-up must log
+// nothing unless a file has changed.
 func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 	faults := map[string]func(path string) error{
 		"missing":   os.Remove,

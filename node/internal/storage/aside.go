@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
-// DATA_DIR/aside holds copies of unusable stored values, for an operator to inspect. A file's name is the key, with underscores for colons, and a hash
-// of the content, so that the next start does not save it again. Values beyond the limits are only logged.
+// DATA_DIR/aside holds copies of unusable stored values, for an operator to inspect. A file's name
+// is the key, with underscores for colons, and a hash of the content, so that the next start does
+// not save it again. Values beyond the limits are only logged.
 const (
 	asideDir   = "aside"
 	maxAside   = 64
@@ -43,7 +44,8 @@ func (s *Service) noteMissing(store, what string) {
 	s.cfg.Dropped.Record(dropped.SegmentMissing, "store", store, "value", what)
 }
 
-// asideName turns a key into a safe file name. Keys are untrusted, because others can write to the store.
+// asideName turns a key into a safe file name. Keys are untrusted, because others can write to the
+// store.
 func asideName(key string) string {
 	clean := strings.Map(func(r rune) rune {
 		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'

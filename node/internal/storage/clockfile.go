@@ -18,13 +18,16 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// clockEvery is how often the refill clock is saved. A restart that loses the last interval only grants less refill, and peers have the newer value.
+// clockEvery is how often the refill clock is saved. A restart that loses the last interval only
+// grants less refill, and peers have the newer value.
 const clockEvery = 2 * time.Second
 
-// maxClockFile is several times the size that the largest cluster needs, in bytes. A larger file counts as damaged.
+// maxClockFile is several times the size that the largest cluster needs, in bytes. A larger file
+// counts as damaged.
 const maxClockFile = 1 << 20
 
-// VotesFile is a copy of the clock file that is synced to disk, and written only when the agreement on replacements advances.
+// VotesFile is a copy of the clock file that is synced to disk, and written only when the agreement
+// on replacements advances.
 const VotesFile = "votes"
 
 // clockFile is DATA_DIR/clock, JSON; Sum is the xxhash of Refill's bytes in hex.
@@ -41,8 +44,8 @@ type savedClock struct {
 	Shares savedShares `json:"shares,omitzero"`
 }
 
-// ReadClock returns the refill state that an earlier run has saved, and reports whether there is a readable one. It keeps that run's shares for
-// ResumeShares.
+// ReadClock returns the refill state that an earlier run has saved, and reports whether there is a
+// readable one. It keeps that run's shares for ResumeShares.
 func (f *Files) ReadClock() (refill.Saved, bool) {
 	k, ok := f.readClockFile("clock")
 	if synced, found := f.readClockFile(VotesFile); found && synced.Progress.After(k.Progress) {
@@ -146,8 +149,9 @@ func (f *Files) writeClockFile(name string, k refill.Saved, write func(string, [
 	return write(path, raw, 0o600)
 }
 
-// DropStaleManifest removes the manifest, which records the sizes of the journal's files, if an older release has run since it was written. Such a release
-// deletes journal files without updating the manifest, which would look like lost data.
+// DropStaleManifest removes the manifest, which records the sizes of the journal's files, if an
+// older release has run since it was written. Such a release deletes journal files without updating
+// the manifest, which would look like lost data.
 func (f *Files) DropStaleManifest(journalDir string) {
 	var file clockFile
 	if raw, err := datafile.Read(f.cfg.Settings.DataFile("clock"), maxClockFile); err == nil && json.Unmarshal(raw, &file) == nil && !file.Manifest {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
-// The methods in this file make package snapshot write deltas. A family is the segments of one collection, and is named by the first.
+// The methods in this file make package snapshot write deltas. A family is the segments of one
+// collection, and is named by the first.
 
 var _ snapshot.DeltaState = (*state)(nil)
 

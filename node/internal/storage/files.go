@@ -20,9 +20,11 @@ import (
 )
 
 const (
-	// syncEvery is how often the clock file is synced. Correctness does not depend on the sync, but without it the page cache would hide a hung device.
+	// syncEvery is how often the clock file is synced. Correctness does not depend on the sync, but
+	// without it the page cache would hide a hung device.
 	syncEvery = 30 * time.Second
-	// diskPatience is how long a write may take before an error is logged, and how long a stopping node waits for a write.
+	// diskPatience is how long a write may take before an error is logged, and how long a stopping
+	// node waits for a write.
 	diskPatience = 5 * time.Second
 )
 
@@ -37,7 +39,8 @@ type FilesConfig struct {
 	Dropped      *dropped.Recorder
 }
 
-// Files saves the refill clock, the votes, the shares of quotas and the limits in the data directory. Nothing waits for its writes while the node runs.
+// Files saves the refill clock, the votes, the shares of quotas and the limits in the data
+// directory. Nothing waits for its writes while the node runs.
 type Files struct {
 	cfg  FilesConfig
 	wake chan struct{}
@@ -55,7 +58,8 @@ func NewFiles(cfg FilesConfig) *Files {
 	return &Files{cfg: cfg, wake: make(chan struct{}, 1)}
 }
 
-// Stall records the start time of a write. If an earlier write has not succeeded, its start time is kept.
+// Stall records the start time of a write. If an earlier write has not succeeded, its start time is
+// kept.
 func (f *Files) Stall() {
 	now := time.Now()
 	f.since.CompareAndSwap(nil, &now)
@@ -69,9 +73,10 @@ func (f *Files) Stalled() time.Duration {
 	return 0
 }
 
-// SaveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if a share or the number of voters has changed. The log of strict
-// limits saves its voters immediately, and after a crash the refill clock must have the same voters. Call it on every tick, with
-// the refill state of the previous tick.
+// SaveSoon wakes the disk writer if a vote or a change of the limits is unsaved, or if a share or
+// the number of voters has changed. The log of strict limits saves its voters immediately, and
+// after a crash the refill clock must have the same voters. Call it on every tick, with the refill
+// state of the previous tick.
 func (f *Files) SaveSoon(before *refill.Authority) {
 	had, _ := before.Votes()
 	voters, _ := f.cfg.Refill.State.Load().Votes()
@@ -94,7 +99,8 @@ func (f *Files) Run(ctx context.Context) {
 	}
 }
 
-// writeFiles saves the files every clockEvery, whenever SaveSoon wakes it, and a last time when ctx ends.
+// writeFiles saves the files every clockEvery, whenever SaveSoon wakes it, and a last time when ctx
+// ends.
 func (f *Files) writeFiles(ctx context.Context) {
 	tick := time.NewTicker(clockEvery)
 	defer tick.Stop()
@@ -120,7 +126,8 @@ func (f *Files) writeFiles(ctx context.Context) {
 	}
 }
 
-// saveFiles writes the clock, the votes, the limits and the local states, and reports whether all writes succeeded.
+// saveFiles writes the clock, the votes, the limits and the local states, and reports whether all
+// writes succeeded.
 func (f *Files) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
 	if f.cfg.Settings.DataDir == "" {
 		return f.writeVotes() == nil // without a data directory, a vote takes effect once it is recorded in memory

@@ -34,7 +34,8 @@ func newFiles(t *testing.T, c config.Config) (*storage.Files, *refill.Clock) {
 	}), parts.Refill()
 }
 
-// The saved clock is dated by the time that the node's quotas use, because the next start counts from there.
+// The saved clock is dated by the time that the node's quotas use, because the next start counts
+// from there.
 func TestTheClockOnDiskIsDatedByTheNodesTime(t *testing.T) {
 	cfg := config.Default()
 	cfg.DataDir, cfg.NoListen, cfg.WallAhead = t.TempDir(), true, time.Hour

@@ -9,14 +9,15 @@ import (
 
 const (
 	lastToldEvery = 3 * time.Second
-	// lastIdle is how long a stopping node waits for a final snapshot that makes no progress. Calls to KV and Redis time out sooner, so this bound
-	// matters only for a hung disk.
+	// lastIdle is how long a stopping node waits for a final snapshot that makes no progress. Calls
+	// to KV and Redis time out sooner, so this bound matters only for a hung disk.
 	lastIdle = 2 * time.Minute
 
 	incomplete = "stopped before the final snapshot was complete; unsaved usage is lost unless another node is running"
 )
 
-// awaitLast waits for the final snapshot for as long as it makes progress, and reports that progress to the log and to systemd.
+// awaitLast waits for the final snapshot for as long as it makes progress, and reports that
+// progress to the log and to systemd.
 func (s *Service) awaitLast(done <-chan error) error {
 	tick := time.NewTicker(lastToldEvery)
 	defer tick.Stop()

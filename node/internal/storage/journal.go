@@ -10,7 +10,8 @@ import (
 
 const earlySnapshotPause = 5 * time.Second // the minimum pause between snapshots that are triggered by a large journal or log
 
-// HasJournal reports whether this run writes the journal and the log of strict limits. If the disk failed at startup, both stay closed.
+// HasJournal reports whether this run writes the journal and the log of strict limits. If the disk
+// failed at startup, both stay closed.
 func (s *Service) HasJournal() bool {
 	return s.Enabled() && s.cfg.Journal != nil && s.cfg.Settings.DataDir != ""
 }
@@ -32,8 +33,9 @@ func (s *Service) boundJournal(ctx context.Context) {
 	}
 }
 
-// checkpoint records the current ends of the Raft log and the journal. Package snapshot calls the returned function once this process has stored a
-// snapshot. It discards the entries of both up to those ends.
+// checkpoint records the current ends of the Raft log and the journal. Package snapshot calls the
+// returned function once this process has stored a snapshot. It discards the entries of both up to
+// those ends.
 func (s *state) checkpoint() (saved func()) {
 	cfg := &s.service.cfg
 	if cfg.Journal == nil {
@@ -47,7 +49,8 @@ func (s *state) checkpoint() (saved func()) {
 		if !ok {
 			values = math.MaxInt32 // more values than any restart can find, so the snapshot counts as incomplete
 		}
-		// The Raft log is truncated first, because its old entries may depend on a copy of the strict limits' state that is stored in the journal.
+		// The Raft log is truncated first, because its old entries may depend on a copy of the
+		// strict limits' state that is stored in the journal.
 		err := truncateLog(raftlog.Snapshot{Writer: cfg.Writer, Values: values})
 		truncateJournal()
 		s.checkpointFailed = err != nil
@@ -60,15 +63,16 @@ func (s *state) checkpoint() (saved func()) {
 // CheckpointFailed reports whether the log may still expect the values of an earlier snapshot.
 func (s *state) CheckpointFailed() bool { return s.checkpointFailed }
 
-// checkSnapshot sets s.intact if the node has found, at startup, the whole snapshot that the journal depends on. The journal's older entries were
-// discarded when that snapshot was saved.
+// checkSnapshot sets s.intact if the node has found, at startup, the whole snapshot that the
+// journal depends on. The journal's older entries were discarded when that snapshot was saved.
 func (s *Service) checkSnapshot() {
 	_, needed := s.cfg.Committer.Mark()
 	found, ok := s.snapshots.LocalValues(needed.Writer)
 	s.intact.Store(ok && found >= needed.Values)
 }
 
-// loadLog reads the log of strict limits after the restore. The log counts as lost unless the journal and the snapshot that it builds on are complete.
+// loadLog reads the log of strict limits after the restore. The log counts as lost unless the
+// journal and the snapshot that it builds on are complete.
 func (s *Service) loadLog() {
 	isVoid := s.cfg.Strict.IsLogVoid() // asked first, because the log can be discarded as soon as it is loaded
 	clocks, err := s.cfg.LogStore.Load(func(needed raftlog.Snapshot) bool {

@@ -7,8 +7,8 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// StoredOnly is a collection of buckets that is saved to stores but offers nothing to gossip, because gossip sends these buckets as part of another
-// replica.Kind.
+// StoredOnly is a collection of buckets that is saved to stores but offers nothing to gossip,
+// because gossip sends these buckets as part of another replica.Kind.
 type StoredOnly struct{ *limiter.Buckets }
 
 func (StoredOnly) Drain(ids []uint32, _ bool) []uint32                   { return ids }

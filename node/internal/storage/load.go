@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
-// largeRestore is the number of bytes read above which a restore returns its garbage to the operating system immediately. On a node with few
-// requests, the next collection would be minutes away, and the process would keep the memory.
+// largeRestore is the number of bytes read above which a restore returns its garbage to the
+// operating system immediately. On a node with few requests, the next collection would be minutes
+// away, and the process would keep the memory.
 const largeRestore = 4 << 20
 
 func (s *Service) restore(ctx context.Context) {
@@ -34,7 +35,8 @@ func (s *Service) restore(ctx context.Context) {
 	}
 }
 
-// Restoring reports whether the Service is enabled, and its restore has neither finished nor been given up.
+// Restoring reports whether the Service is enabled, and its restore has neither finished nor been
+// given up.
 func (s *Service) Restoring() bool { return s.Enabled() && !s.restored.Load() }
 
 // SkipShared makes the restore give up on the shared stores. It still reads the disk to its end.

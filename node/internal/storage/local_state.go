@@ -11,7 +11,8 @@ import (
 // maxLocalState is the most bytes that are read of a LocalState's file.
 const maxLocalState = 32 << 20
 
-// LocalState is a small state that is not in the snapshots. It has a file in the data directory, which is saved together with the clock.
+// LocalState is a small state that is not in the snapshots. It has a file in the data directory,
+// which is saved together with the clock.
 type LocalState interface {
 	// SaveState returns the same bytes for the same state, and none for an empty one.
 	SaveState() []byte
@@ -24,7 +25,8 @@ type localFile struct {
 	saved []byte
 }
 
-// Keep loads a state from the file with this name, and saves its later changes. It must be called before Run.
+// Keep loads a state from the file with this name, and saves its later changes. It must be called
+// before Run.
 func (f *Files) Keep(name string, state LocalState) {
 	path := f.cfg.Settings.DataFile(name)
 	if path == "" {

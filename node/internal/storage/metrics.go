@@ -55,7 +55,8 @@ func (s *Service) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{s.metrics.operations, s.metrics.took}
 }
 
-// observe records the metrics of a store operation, and tracks whether writes to the primary store are failing.
+// observe records the metrics of a store operation, and tracks whether writes to the primary store
+// are failing.
 func (s *Service) observe(store, op, result string, took time.Duration) {
 	s.metrics.operations.WithLabelValues(store, op, result).Inc()
 	s.metrics.took.WithLabelValues(store, op).Observe(took.Seconds())

@@ -10,19 +10,24 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A node's share of a quota never shrinks within a window, and a minority cannot get it again. So the clock file keeps the shares for the next run.
-// They expire, because a node that was away does not know what the others have spent meanwhile.
+// A node's share of a quota never shrinks within a window, and a minority cannot get it again. So
+// the clock file keeps the shares for the next run. They expire, because a node that was away does
+// not know what the others have spent meanwhile.
 
 const (
-	// maxAway is how long a node may be away, in total since it last had a majority, and still keep its shares.
+	// maxAway is how long a node may be away, in total since it last had a majority, and still keep
+	// its shares.
 	maxAway = 10 * time.Minute
-	// minRun is how long a run has to last not to count as time away. A node in a crash loop forgets what it allows.
+	// minRun is how long a run has to last not to count as time away. A node in a crash loop
+	// forgets what it allows.
 	minRun = time.Minute
-	// maxSetBack is how far the machine's clock may go back during a restart. Beyond that, the downtime is unknown.
+	// maxSetBack is how far the machine's clock may go back during a restart. Beyond that, the
+	// downtime is unknown.
 	maxSetBack = time.Second
 )
 
-// savedShares is the part of the clock file that has the shares. Older releases ignore it, and drop it with their first write.
+// savedShares is the part of the clock file that has the shares. Older releases ignore it, and drop
+// it with their first write.
 type savedShares struct {
 	Windows map[string]float64 `json:"windows,omitempty"` // see limit.ShareOf
 	At      int64              `json:"at_ms"`             // when the node last had them, in Unix milliseconds by the machine's clock
@@ -41,7 +46,8 @@ type shares struct {
 	isRestart bool // see IsBriefRestart
 }
 
-// wall returns the machine's time. The agreed time is of no use here, because a node that starts in a minority does not know it.
+// wall returns the machine's time. The agreed time is of no use here, because a node that starts in
+// a minority does not know it.
 func (f *Files) wall() time.Time { return time.Now().Add(f.cfg.Settings.WallAhead) }
 
 // readShares keeps the shares of the previous run, unless they have expired.
@@ -58,15 +64,17 @@ func (f *Files) readShares(saved savedShares) {
 	s.isRestart = true
 }
 
-// IsBriefRestart reports whether an earlier run on this disk was serving with all its data a short time ago.
+// IsBriefRestart reports whether an earlier run on this disk was serving with all its data a short
+// time ago.
 func (f *Files) IsBriefRestart() bool {
 	f.shares.mu.Lock()
 	defer f.shares.mu.Unlock()
 	return f.shares.isRestart
 }
 
-// ResumeShares lets the node spend the shares of its previous run. Call it when the disk has been read. isComplete says whether it had the usage
-// of that run; otherwise the shares are discarded. Only the first call has an effect.
+// ResumeShares lets the node spend the shares of its previous run. Call it when the disk has been
+// read. isComplete says whether it had the usage of that run; otherwise the shares are discarded.
+// Only the first call has an effect.
 func (f *Files) ResumeShares(isComplete bool) {
 	s := &f.shares
 	s.mu.Lock()
@@ -82,8 +90,9 @@ func (f *Files) ResumeShares(isComplete bool) {
 	s.saved, s.away = savedShares{}, 0
 }
 
-// noteShares updates what the next write saves, and reports whether a share has changed. A share that this run gets before it has caught up, or while data is missing, is not
-// saved, because the node lacks the usage that goes with it.
+// noteShares updates what the next write saves, and reports whether a share has changed. A share
+// that this run gets before it has caught up, or while data is missing, is not saved, because the
+// node lacks the usage that goes with it.
 func (f *Files) noteShares() (changed bool) {
 	s := &f.shares
 	s.mu.Lock()

@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// state is the node's data as a snapshot.State. It extends replica.Segments with the handover to a successor, and with consistent packing.
+// state is the node's data as a snapshot.State. It extends replica.Segments with the handover to a
+// successor, and with consistent packing.
 type state struct {
 	*replica.Segments
 	service  *Service
@@ -46,9 +47,10 @@ func newState(s *Service) *state {
 	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s, kindOf: kindOf, families: familiesOf(s.cfg.Data.Kinds), records: records}
 }
 
-// Owns reports whether this node must save a snapshot segment. It returns false for all segments while the voter that has promised to save this
-// node's changes, its successor, is still a member. With gossip.voters, a node that stops may stay a member. It still saves all segments, like
-// one that leaves, because their owners may be stopping too.
+// Owns reports whether this node must save a snapshot segment. It returns false for all segments
+// while the voter that has promised to save this node's changes, its successor, is still a member.
+// With gossip.voters, a node that stops may stay a member. It still saves all segments, like one
+// that leaves, because their owners may be stopping too.
 func (s *state) Owns(segment int) bool {
 	if s.Refill.Voters.Load() > 0 && s.Refill.Stopping() {
 		return true
@@ -57,13 +59,16 @@ func (s *state) Owns(segment int) bool {
 	return !handedOver && s.Segments.Owns(segment)
 }
 
-// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records consistent while requests change them. In the segments
-// for older releases, records that change during packing are added to the last batch of their kind, because a separate batch would cost another write.
+// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records
+// consistent while requests change them. In the segments for older releases, records that change
+// during packing are added to the last batch of their kind, because a separate batch would cost
+// another write.
 func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
 	return s.packCut(ctx, which, emit, func() error { return nil })
 }
 
-// cutBetweenPayloads is a Cut whose lock also waits until the buckets and records of a peer's payload have both been joined.
+// cutBetweenPayloads is a Cut whose lock also waits until the buckets and records of a peer's
+// payload have both been joined.
 type cutBetweenPayloads struct {
 	*reserve.Cut
 	unpacking *sync.RWMutex

@@ -1,5 +1,5 @@
-// Package storage saves a node's data to its snapshot stores, and restores it. It connects package snapshot, which has the algorithm, to the
-// parts of a node.
+// Package storage saves a node's data to its snapshot stores, and restores it. It connects package
+// snapshot, which has the algorithm, to the parts of a node.
 //
 //	storage.go   the Service and its life cycle
 //	stores.go    opening the configured stores
@@ -74,9 +74,11 @@ type Config struct {
 //
 //	Open ─▶ Run: restore ─▶ wait for Begin ─▶ snapshots and reconciliations ─▶ final snapshot ─▶ Close
 //
-// The node is not ready and does not catch up until the restore has ended, because the state in peers and stores takes precedence over the config file.
+// The node is not ready and does not catch up until the restore has ended, because the state in
+// peers and stores takes precedence over the config file.
 //
-// A Service is disabled before Open, and stays so if no store is configured. Its methods may be called in either state, and from any goroutine.
+// A Service is disabled before Open, and stays so if no store is configured. Its methods may be
+// called in either state, and from any goroutine.
 type Service struct {
 	cfg     Config
 	metrics metrics
@@ -108,7 +110,8 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Open opens the configured stores, and enables the Service if there are any. It accesses the disk, but not the network. Call it once, before Run.
+// Open opens the configured stores, and enables the Service if there are any. It accesses the disk,
+// but not the network. Call it once, before Run.
 func (s *Service) Open() error {
 	c := s.cfg.Settings
 	stores, err := s.openStores()
@@ -149,8 +152,9 @@ func (s *Service) Close() {
 	}
 }
 
-// Run restores the node's data, takes snapshots from Begin until ctx ends, and then writes the final snapshot. A failing store never ends it. The error
-// describes what the final snapshot could not save. If the Service is disabled, Run returns immediately.
+// Run restores the node's data, takes snapshots from Begin until ctx ends, and then writes the
+// final snapshot. A failing store never ends it. The error describes what the final snapshot could
+// not save. If the Service is disabled, Run returns immediately.
 func (s *Service) Run(ctx context.Context) error {
 	if !s.Enabled() {
 		return nil
@@ -215,7 +219,8 @@ func (s *Service) FallbackName() string {
 	return s.stores.Fallback.Name()
 }
 
-// Unread returns the names of the stores that have never been read completely. With local, only the store in the data directory counts.
+// Unread returns the names of the stores that have never been read completely. With local, only the
+// store in the data directory counts.
 func (s *Service) Unread(local bool) []string {
 	if !s.Enabled() {
 		return nil

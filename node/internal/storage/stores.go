@@ -62,7 +62,8 @@ func (s *Service) openStores() (stores config.Stores, err error) {
 	return stores, err
 }
 
-// openDisk opens the store under the data directory. It returns nil if there is no such directory, or if the disk is unavailable.
+// openDisk opens the store under the data directory. It returns nil if there is no such directory,
+// or if the disk is unavailable.
 func (s *Service) openDisk(name string) (persist.Store, error) {
 	dir := s.cfg.Settings.DataFile(SnapshotDir)
 	if dir == "" {
@@ -91,8 +92,9 @@ func closeStores(stores config.Stores) {
 	}
 }
 
-// IsDiskUnavailable reports whether err means that a disk is full or read-only. A node then still starts, and serves from memory. Errors that an
-// operator must correct, such as wrong permissions or a wrong path, prevent the start.
+// IsDiskUnavailable reports whether err means that a disk is full or read-only. A node then still
+// starts, and serves from memory. Errors that an operator must correct, such as wrong permissions
+// or a wrong path, prevent the start.
 func IsDiskUnavailable(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }

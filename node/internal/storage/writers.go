@@ -13,8 +13,9 @@ import (
 
 const forgetTimeout = 8 * time.Second
 
-// mayWrite reports whether a writer may still write to a store, which is assumed unless the writer is known to have ended. During a partition, this
-// node's view may be stale. So a writer has ended only if its node is reachable and has a newer writer, or if its node has left and all members are
+// mayWrite reports whether a writer may still write to a store, which is assumed unless the writer
+// is known to have ended. During a partition, this node's view may be stale. So a writer has ended
+// only if its node is reachable and has a newer writer, or if its node has left and all members are
 // reachable.
 func (s *Service) mayWrite(node string, writer uint64) bool {
 	return s.mayWriteIn(s.cfg.Gossip.View(), s.cfg.Refill.State.Load(), node, writer)
@@ -37,8 +38,9 @@ func (s *Service) mayWriteIn(v *gossip.View, a *refill.Authority, node string, w
 	return true // an unknown node may be a member that has not contacted this one yet
 }
 
-// Hears reports whether this node receives a writer's data by gossip, now or once a partition ends. That is so if the writer is a member's newest,
-// this node has been in contact with it, and this node has caught up. What the other side of a partition has stored must not be read earlier: it
+// Hears reports whether this node receives a writer's data by gossip, now or once a partition ends.
+// That is so if the writer is a member's newest, this node has been in contact with it, and this
+// node has caught up. What the other side of a partition has stored must not be read earlier: it
 // includes the refill time that that side has used, and both sides would use it.
 func (s *Service) Hears(node string, writer uint64) bool {
 	if !s.cfg.Limiter.CaughtUp() {
@@ -53,7 +55,8 @@ func (s *Service) Hears(node string, writer uint64) bool {
 	return false
 }
 
-// UnknownWriters returns the nodes that have values in the stores, but are not and were not members of the cluster, as far as this node knows.
+// UnknownWriters returns the nodes that have values in the stores, but are not and were not members
+// of the cluster, as far as this node knows.
 func (s *Service) UnknownWriters(stats persist.Stats) []string {
 	v := s.cfg.Gossip.View()
 	return slices.DeleteFunc(stats.Writers, func(node string) bool {
@@ -62,7 +65,8 @@ func (s *Service) UnknownWriters(stats persist.Stats) []string {
 	})
 }
 
-// Forget has the stored values of a node that is not a member deleted, once their data is saved again. See snapshot.Manager.Forget.
+// Forget has the stored values of a node that is not a member deleted, once their data is saved
+// again. See snapshot.Manager.Forget.
 func (s *Service) Forget(node string) error {
 	if !slices.Contains(s.UnknownWriters(s.Stats()), node) {
 		return snapshot.ErrNoValues

@@ -10,17 +10,18 @@ import (
 	"github.com/openclaw/edge/node/internal/store/counter"
 )
 
-// A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so that its usage comes back if the config edit is reverted.
-// Every such bucket goes through Store.applyFate, whether it comes from an edit, a sweep, a snapshot or a peer. Callers of the unexported functions in this
-// file hold the lock of the key's shard.
+// A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so
+// that its usage comes back if the config edit is reverted. Every such bucket goes through
+// Store.applyFate, whether it comes from an edit, a sweep, a snapshot or a peer. Callers of the
+// unexported functions in this file hold the lock of the key's shard.
 
 const (
 	asideFor = 30 * 24 * time.Hour // how long a bucket is kept after the edit that set it aside
 	maxAside = 1 << 20             // how many buckets of quotas are kept aside, and how many others. Keys with a top-up are kept beyond it
 )
 
-// recordOf returns the record for a bucket that belongs to no active limit. Its note, which says since and until when the bucket is kept, is the bucket's
-// own, or that of its series if it has none.
+// recordOf returns the record for a bucket that belongs to no active limit. Its note, which says
+// since and until when the bucket is kept, is the bucket's own, or that of its series if it has none.
 func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
 	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
@@ -38,7 +39,8 @@ func (s *Store) recordOf(b row) record {
 // isOver reports whether the limit that held a bucket would have forgotten it by now.
 func (s *Store) isOver(n *note) bool { return n.until != 0 && s.now().UnixMilli() >= n.until }
 
-// isRecent reports whether a bucket was set aside at most asideFor ago, and its former limit would still have it.
+// isRecent reports whether a bucket was set aside at most asideFor ago, and its former limit would
+// still have it.
 func (s *Store) isRecent(n *note) bool {
 	return n.since != 0 && !s.isOver(n) && s.now().UnixMilli()-n.since <= asideFor.Milliseconds()
 }
@@ -57,13 +59,15 @@ func (s *Store) hasLapsed(r *record) bool {
 	case !r.isQuota():
 		return true
 	}
-	// A quota's usage stays for as long as the key has a top-up in that window. A longer window with the same start would bring the top-up
-	// back, and without the usage it could be spent twice. A starting node may not know the top-ups yet.
+	// A quota's usage stays for as long as the key has a top-up in that window. A longer window
+	// with the same start would bring the top-up back, and without the usage it could be spent
+	// twice. A starting node may not know the top-ups yet.
 	return s.CaughtUp() && !s.hasGrant(r)
 }
 
-// awaitsRetry reports whether r is a lockout whose client was told to retry at a time that has not come yet. Like an active one, it is kept until then,
-// even if it has ended: it prevents another lockout, and a backup of it ends a standby's copy.
+// awaitsRetry reports whether r is a lockout whose client was told to retry at a time that has not
+// come yet. Like an active one, it is kept until then, even if it has ended: it prevents another
+// lockout, and a backup of it ends a standby's copy.
 func (s *Store) awaitsRetry(r *record) bool {
 	if r.isQuota() || r.variant == 0 {
 		return false
@@ -78,8 +82,9 @@ func (s *Store) isEmpty(r *record) bool {
 	return r.Used()+r.InWindow() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
 }
 
-// holdsRefund reports whether a token bucket that is set aside contains a credit. Such a bucket must be kept even if it is full: it is no longer gossiped,
-// so peers may lack the credit, and after a revert their copies would bring the refunded usage back.
+// holdsRefund reports whether a token bucket that is set aside contains a credit. Such a bucket
+// must be kept even if it is full: it is no longer gossiped, so peers may lack the credit, and
+// after a revert their copies would bring the refunded usage back.
 func holdsRefund(r *record) bool {
 	return r.since != 0 && slices.ContainsFunc(r.Slots(), func(s crdt.Slot) bool { return s.Writer != 0 && s.P > 0 })
 }
@@ -89,8 +94,9 @@ func (s *Store) hasGrant(r *record) bool {
 	return r.isQuota() && s.cfg.Customers != nil && s.cfg.Customers.Granted(r.name, r.key, r.first) > 0
 }
 
-// claimant returns the limit in h that can take over an inactive bucket, as after a reverted edit, or nil. The limit must be able to build the bucket's
-// key. For example, after an edit has added hash: true, buckets with unhashed keys have no claimant.
+// claimant returns the limit in h that can take over an inactive bucket, as after a reverted edit,
+// or nil. The limit must be able to build the bucket's key. For example, after an edit has added
+// hash: true, buckets with unhashed keys have no claimant.
 func (s *Store) claimant(h *holders, r *record) *Limit {
 	l := h.holding(r.name, r.clock, r.first)
 	switch owner := h.owners[r.name]; {
@@ -107,9 +113,11 @@ func (s *Store) claimant(h *holders, r *record) *Limit {
 	return l
 }
 
-// startsAfterEdit reports whether the window of l began after the edit that set r aside, and so must not take over r's usage. The check is needed because
-// a bucket's Gen records only the minute in which its window starts, so two windows can look alike. It returns false if the key has a top-up: that also
-// records only the minute, so it applies to both windows, and the usage has to stay with it.
+// startsAfterEdit reports whether the window of l began after the edit that set r aside, and so
+// must not take over r's usage. The check is needed because a bucket's Gen records only the minute
+// in which its window starts, so two windows can look alike. It returns false if the key has a
+// top-up: that also records only the minute, so it applies to both windows, and the usage has to
+// stay with it.
 func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
 	if !r.isQuota() || r.variant == seriesKeyOf(l, nil).variant || s.hasGrant(r) {
 		return false
@@ -118,11 +126,13 @@ func (s *Store) startsAfterEdit(l *Limit, r *record) bool {
 	return editedAt < l.Start().UnixMilli()
 }
 
-// isOutdated reports whether a stored key is not in the form that the limit builds, because its key setting was edited.
+// isOutdated reports whether a stored key is not in the form that the limit builds, because its key
+// setting was edited.
 func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) != key }
 
-// applyFate drops an inactive bucket, keeps it aside, or merges it into a limit of h, as fateOf decides. b is the bucket's row in the table. If r is a copy
-// from a snapshot or a peer, only b.shard is set. The result is the row that r has changed, or the zero row.
+// applyFate drops an inactive bucket, keeps it aside, or merges it into a limit of h, as fateOf
+// decides. b is the bucket's row in the table. If r is a copy from a snapshot or a peer, only
+// b.shard is set. The result is the row that r has changed, or the zero row.
 func (s *Store) applyFate(h *holders, b row, r record) (changed row) {
 	to := s.claimant(h, &r)
 	c := s.circumstancesOf(h, b, &r, to)
@@ -152,7 +162,8 @@ func (s *Store) applyFate(h *holders, b row, r record) (changed row) {
 
 // circumstancesOf collects the inputs of fateOf. to is the bucket's claimant, or nil.
 func (s *Store) circumstancesOf(h *holders, b row, r *record, to *Limit) circumstances {
-	// A starting node has revived this token bucket as it was stored. The copy has the refill since then, which matters most if it has become full.
+	// A starting node has revived this token bucket as it was stored. The copy has the refill since
+	// then, which matters most if it has become full.
 	hasRefill := to != nil && b.entry != nil && r.stoppedAt != 0 && !r.isQuota()
 	return circumstances{
 		lapsed:    s.hasLapsed(r) && !hasRefill,
@@ -181,8 +192,8 @@ func (s *Store) exceedsMaxAside(h *holders, b row, r *record) bool {
 	return s.findAside(h, b.shard, r.window, r.key, nil).entry == nil // a copy needs no room if it merges into an existing bucket
 }
 
-// noteDrop updates the metrics for a bucket that is about to be dropped. isLost is false if the only reason for the drop is that the customer was
-// erased.
+// noteDrop updates the metrics for a bucket that is about to be dropped. isLost is false if the
+// only reason for the drop is that the customer was erased.
 func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
 	if isLost && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
 		s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
@@ -192,8 +203,9 @@ func (s *Store) noteDrop(h *holders, b row, r *record, isLost bool) {
 	}
 }
 
-// drop removes an inactive bucket from memory, if it is there, and from the stores. Windows end all the time, so their buckets get a tombstone, unless
-// that would also hide a bucket of an active window that starts in the same minute.
+// drop removes an inactive bucket from memory, if it is there, and from the stores. Windows end all
+// the time, so their buckets get a tombstone, unless that would also hide a bucket of an active
+// window that starts in the same minute.
 func (s *Store) drop(h *holders, b row, r *record, isErased bool) {
 	hasJustEnded := b.entry != nil && !b.is(setAside) && r.since == ended
 	if !hasJustEnded || isErased || h.holding(r.name, r.policy, r.Gen) != nil {
@@ -206,9 +218,10 @@ func (s *Store) drop(h *holders, b row, r *record, isErased bool) {
 	s.evict(b, in.first, in.counts)
 }
 
-// OpenAside is like Open, for a quota's bucket that is set aside. The handle has no Limit. The parameter first (see crdt.Bucket.Gen) identifies the minute
-// in which the bucket's window starts. Several windows can start in that minute, so the function holds selects one by the second of its start. Any of them
-// matches if that function is nil or the key has a top-up.
+// OpenAside is like Open, for a quota's bucket that is set aside. The handle has no Limit. The
+// parameter first (see crdt.Bucket.Gen) identifies the minute in which the bucket's window starts.
+// Several windows can start in that minute, so the function holds selects one by the second of its
+// start. Any of them matches if that function is nil or the key has a top-up.
 func (s *Store) OpenAside(name string, first uint32, key string, holds func(second int) bool) Handle {
 	w, h := window{name, first}, s.active.Load()
 	all := holds == nil || s.hasGrant(&record{seriesKey: seriesKey{window: w}, key: key})
@@ -220,7 +233,8 @@ func (s *Store) OpenAside(name string, first uint32, key string, holds func(seco
 	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 
-// OpenAsideTokenBucket is like OpenAside, for a token bucket that was refilled by the given refill clock.
+// OpenAsideTokenBucket is like OpenAside, for a token bucket that was refilled by the given refill
+// clock.
 func (s *Store) OpenAsideTokenBucket(name string, clock crdt.Policy, key string) Handle {
 	h := s.active.Load()
 	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), window{name: name}, key, func(in *series) bool { return in.clock == clock && in.variant == 0 })

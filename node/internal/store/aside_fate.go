@@ -8,8 +8,8 @@ const (
 	keep               // it stays set aside, for a later revert
 	revive             // it is merged into the limit that claims it, and counts again
 
-	// reviveAndKeep is revive on a starting node, which may not know all resets and plans yet. The node serves from the bucket at once, and
-	// keeps a copy aside for FinishStart to decide again.
+	// reviveAndKeep is revive on a starting node, which may not know all resets and plans yet. The
+	// node serves from the bucket at once, and keeps a copy aside for FinishStart to decide again.
 	reviveAndKeep
 )
 
@@ -42,7 +42,8 @@ func fateOf(c circumstances) fate {
 		return revive
 	}
 
-	// A starting node keeps a bucket aside until it has caught up, if data that is yet to arrive may make it wrong to revive it.
+	// A starting node keeps a bucket aside until it has caught up, if data that is yet to arrive
+	// may make it wrong to revive it.
 	switch {
 	case c.lockout && (c.noted || !c.sameClock): // the key may have been reset meanwhile
 		return keep

@@ -8,9 +8,11 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// The functions in this file move a bucket between an active and an inactive series. Callers hold the lock of the key's shard.
+// The functions in this file move a bucket between an active and an inactive series. Callers hold
+// the lock of the key's shard.
 
-// revive merges a copy of an inactive bucket into the active limit that takes it over, which is the parameter to. It returns the row if that has changed.
+// revive merges a copy of an inactive bucket into the active limit that takes it over, which is the
+// parameter to. It returns the row if that has changed.
 func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row) {
 	b := r.Clone()
 	own := to.For(r.key)
@@ -52,8 +54,8 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 	return row{}
 }
 
-// movedLock converts a lockout and its announced retry time to the refill clock of another limit. The parameter left is the time until the lockout has
-// ended and its escalation steps are forgotten.
+// movedLock converts a lockout and its announced retry time to the refill clock of another limit.
+// The parameter left is the time until the lockout has ended and its escalation steps are forgotten.
 func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
 	r := to.Reading()
 	moved := crdt.NewBucket(r)
@@ -119,7 +121,8 @@ func (n *note) merge(o note) {
 	}
 }
 
-// findAside returns a key's bucket in the first inactive series of window w that match accepts. A nil match accepts all.
+// findAside returns a key's bucket in the first inactive series of window w that match accepts. A
+// nil match accepts all.
 func (s *Store) findAside(h *holders, sh *shard, w window, key string, match func(*series) bool) (b row) {
 	b.shard = sh
 	s.catalog.has(w, func(in *series) bool {
@@ -131,7 +134,8 @@ func (s *Store) findAside(h *holders, sh *shard, w window, key string, match fun
 	return b
 }
 
-// annotate marks a row as set aside, and stores r.note, which says since and until when the bucket is kept.
+// annotate marks a row as set aside, and stores r.note, which says since and until when the bucket
+// is kept.
 func (s *Store) annotate(b row, r *record) {
 	if !b.is(setAside) {
 		s.asideCount(r.Bucket).Add(1)

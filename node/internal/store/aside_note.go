@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// note describes why and until when a bucket is set aside, and what its former limit was like. A field is zero if it is unknown.
+// note describes why and until when a bucket is set aside, and what its former limit was like. A
+// field is zero if it is unknown.
 type note struct {
 	since    int64 // the time of the edit, in Unix milliseconds; 0: FinishStart has yet to write the note
 	until    int64 // when that limit would have forgotten the bucket, in Unix milliseconds
@@ -22,10 +23,12 @@ type note struct {
 	stoppedAt crdt.Instant // the refill clock when a starting node loaded the bucket; not stored
 }
 
-// ended is the value of note.since and note.until for a bucket that became inactive because its window ended, and not because of an edit.
+// ended is the value of note.since and note.until for a bucket that became inactive because its
+// window ended, and not because of an edit.
 const ended = 1
 
-// record is an inactive bucket with its series, key and note. The bucket is in the table, or is a copy from a store or a peer.
+// record is an inactive bucket with its series, key and note. The bucket is in the table, or is a
+// copy from a store or a peer.
 type record struct {
 	seriesKey
 	key string
@@ -33,8 +36,8 @@ type record struct {
 	note
 }
 
-// describe fills in r.note for a bucket that is being set aside now. The parameter was is its former limit, or nil. A token bucket is first refilled up to
-// the given clock value.
+// describe fills in r.note for a bucket that is being set aside now. The parameter was is its
+// former limit, or nil. A token bucket is first refilled up to the given clock value.
 func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	now := s.now()
 	r.since = now.UnixMilli()
@@ -59,7 +62,8 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	}
 }
 
-// rename updates the key names in a note to those of l, which now uses the note's buckets. The names decide whose erasure covers the buckets.
+// rename updates the key names in a note to those of l, which now uses the note's buckets. The
+// names decide whose erasure covers the buckets.
 func (n *note) rename(l *Limit) {
 	if names := hashOfKeyNames(l.Keys...); n.keyNames != names {
 		n.keyNames, n.was = names, l
@@ -69,7 +73,8 @@ func (n *note) rename(l *Limit) {
 // isLocks reports whether a limit holds the lockouts of another one.
 func isLocks(l *Limit) bool { return l.Window == crdt.NoWindow && !l.IsPresent() }
 
-// keptUntil returns a time, in Unix milliseconds, after which a quota has forgotten the buckets of the window that l stands for.
+// keptUntil returns a time, in Unix milliseconds, after which a quota has forgotten the buckets of
+// the window that l stands for.
 func keptUntil(l *Limit) int64 {
 	until := l.End()
 	if !l.IsPresent() || l.Previous() != nil { // the buckets are still reported during the next window, and the next month may be longer
@@ -78,13 +83,15 @@ func keptUntil(l *Limit) int64 {
 	return until.UnixMilli()
 }
 
-// hashOfKeyNames hashes the names of a limit's key parts, which decide whose erasure covers its buckets. The hash is stored, and is never 0.
+// hashOfKeyNames hashes the names of a limit's key parts, which decide whose erasure covers its
+// buckets. The hash is stored, and is never 0.
 func hashOfKeyNames(names ...string) int64 {
 	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(names, "|")))) | 1)
 }
 
-// In a batch, a note is encoded in reserved slots, so an older node can still read the bucket after a rollback. That node keeps those slots even if
-// it uses the bucket again. So the last slot is a checksum of the takes, by which unpack recognizes an outdated note.
+// In a batch, a note is encoded in reserved slots, so an older node can still read the bucket after
+// a rollback. That node keeps those slots even if it uses the bucket again. So the last slot is a
+// checksum of the takes, by which unpack recognizes an outdated note.
 var noteSlots = crdt.AsideSlots()
 
 func isNote(s crdt.Slot) bool {
@@ -118,7 +125,8 @@ func (r *record) pack(p *crdt.Packer, size int) bool {
 	return p.Add(&crdt.Definition{Name: r.name, Policy: r.policy}, r.key, &b, b.Mark, size)
 }
 
-// unpack removes the note from a bucket of a batch. The record's note is zero if there was none, or if the bucket has been in use since.
+// unpack removes the note from a bucket of a batch. The record's note is zero if there was none, or
+// if the bucket has been in use since.
 func unpack(in *crdt.Entry) record {
 	var v [len(noteSlots)]int64
 	slots := in.Bucket.Slots()

@@ -55,7 +55,8 @@ func TestWhatIsSetAsideIsBounded(t *testing.T) {
 	}
 }
 
-// While a quota is removed, the stores may have two buckets of a key: one that was erased, and one that was created afterwards.
+// While a quota is removed, the stores may have two buckets of a key: one that was erased, and one
+// that was created afterwards.
 func TestAnErasedCopyIsNotMergedWhileItIsSetAside(t *testing.T) {
 	batch := func(cost crdt.Milli, at, erased time.Duration) []byte {
 		d := &crdt.Definition{Name: "bench", Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations, Count: crdt.Generations}}
@@ -117,8 +118,8 @@ func TestCloseMarksExactlyTheChanges(t *testing.T) {
 	}
 }
 
-// After an edit of the key setting, a peer may still send a bucket with a key in the old form. That must not make the limit's other buckets look inactive,
-// which would save each of them twice.
+// After an edit of the key setting, a peer may still send a bucket with a key in the old form. That
+// must not make the limit's other buckets look inactive, which would save each of them twice.
 func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
 	n, peer := quotaNode(t, crdt.Lifetime), quotaNode(t, crdt.Lifetime)
 	peer.pass(time.Second)

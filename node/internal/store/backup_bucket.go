@@ -2,7 +2,8 @@ package store
 
 import "github.com/openclaw/edge/crdt"
 
-// allowance is a backup bucket. It refills on the local monotonic clock, is not replicated, and is removed with its bucket.
+// allowance is a backup bucket. It refills on the local monotonic clock, is not replicated, and is
+// removed with its bucket.
 type allowance struct {
 	level crdt.Milli
 	at    crdt.Instant

@@ -2,9 +2,10 @@ package store
 
 import "github.com/openclaw/edge/crdt"
 
-// A window shorter than a minute carries its overshoot over to the next one. The refund of an earlier estimate may reduce that, but not the takes of
-// the current window, and a bucket only has their sum. So before a bucket changes, each node notes how much of its usage was carried over. Only
-// buckets with an overshoot have such a note, and it is neither stored nor replicated.
+// A window shorter than a minute carries its overshoot over to the next one. The refund of an
+// earlier estimate may reduce that, but not the takes of the current window, and a bucket only has
+// their sum. So before a bucket changes, each node notes how much of its usage was carried over.
+// Only buckets with an overshoot have such a note, and it is neither stored nor replicated.
 
 // carried is the part of a bucket's usage that is from earlier windows.
 type carried struct {
@@ -48,7 +49,8 @@ func (b row) updateCarried(l *Limit, r crdt.Instant) {
 	b.shard.carried[b.pos] = now
 }
 
-// RefundCarried gives back up to an amount of the usage that earlier windows have carried over to a key's short window.
+// RefundCarried gives back up to an amount of the usage that earlier windows have carried over to a
+// key's short window.
 func RefundCarried(s *Store, l *Limit, key string, amount crdt.Milli) {
 	b := s.Open(l.For(key), key, Find)
 	defer b.Close()

@@ -5,7 +5,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// ReadChain reads a key's quotas at one instant. It sets their levels, and replaces the limits by those with the customer's capacity.
+// ReadChain reads a key's quotas at one instant. It sets their levels, and replaces the limits by
+// those with the customer's capacity.
 func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 	hash := s.hash(key)
 	sh := s.shard(hash)
@@ -23,8 +24,9 @@ func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 	}
 }
 
-// OverflowLevel reports whether an overflow bucket would pay for a key's next take or charge, and if so, returns that bucket's level. To find out, it
-// gives the key a bucket of its own if it can make room for one, as the take or charge would.
+// OverflowLevel reports whether an overflow bucket would pay for a key's next take or charge, and
+// if so, returns that bucket's level. To find out, it gives the key a bucket of its own if it can
+// make room for one, as the take or charge would.
 func (s *Store) OverflowLevel(l *Limit, key string) (level crdt.Milli, overflows bool) {
 	if !isFull(l) && !s.isClosed(l) || l.Strict {
 		return 0, false
@@ -40,8 +42,9 @@ func (s *Store) OverflowLevel(l *Limit, key string) (level crdt.Milli, overflows
 	return levels[0], true
 }
 
-// ChainBalance adds up what the key of an open bucket has in the quotas of a chain. A debt in one quota takes nothing from the others.
-// isFirst says that no earlier quota has a bucket for the key, so that a walk of the table can count each key once.
+// ChainBalance adds up what the key of an open bucket has in the quotas of a chain. A debt in one
+// quota takes nothing from the others. isFirst says that no earlier quota has a bucket for the key,
+// so that a walk of the table can count each key once.
 func (s *Store) ChainBalance(h *Handle, chain []*Limit) (sum limit.Balance, isFirst bool) {
 	key, buckets := h.Key(), 0
 	hash := s.hash(key)

@@ -11,19 +11,23 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// Collection presents the buckets to gossip and snapshots as numbered items; see replica.Collection. Item 0 is the set of limits. Every other item is a
-// bucket, identified by its position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this module.
+// Collection presents the buckets to gossip and snapshots as numbered items; see
+// replica.Collection. Item 0 is the set of limits. Every other item is a bucket, identified by its
+// position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this
+// module.
 type Collection struct {
 	// Deprecated: Withholds is not called.
 	Withholds func(limit, key string) bool
 
-	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket that is being restored.
+	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket
+	// that is being restored.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
 
 	// Joined is called for each restored quota that has the same history as the live bucket.
 	Joined func(limit, key string)
 
-	// Cut lets another package observe a snapshot. Save holds its lock while it copies buckets, and calls Copied for each of them.
+	// Cut lets another package observe a snapshot. Save holds its lock while it copies buckets, and
+	// calls Copied for each of them.
 	Cut interface {
 		Lock()
 		Unlock()
@@ -46,7 +50,8 @@ type Collection struct {
 	saver
 }
 
-// Collection returns a new view of the buckets. The callback hear gets each set of limits that a peer sends.
+// Collection returns a new view of the buckets. The callback hear gets each set of limits that a
+// peer sends.
 func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Collection {
 	return Collection{store: s, limits: limits, hear: hear, sender: Sender{store: s}}
 }
@@ -63,8 +68,9 @@ func (s *Store) allKnow(since int) bool {
 
 const setItem = 0
 
-// These flags can be set in an item's ID. slotItem makes Pack send only this node's slot, and openedItem tells peers that the slot is new. Only Drain sets
-// them, so a bucket that is sent for another reason, such as relaying a peer's change, is always sent whole.
+// These flags can be set in an item's ID. slotItem makes Pack send only this node's slot, and
+// openedItem tells peers that the slot is new. Only Drain sets them, so a bucket that is sent for
+// another reason, such as relaying a peer's change, is always sent whole.
 const (
 	slotItem   = 1 << (localBits - 1)
 	openedItem = slotItem >> 1
@@ -81,7 +87,8 @@ const (
 	dirtyBucket        // the whole bucket
 )
 
-// fewSlots is the number of slots up to which a bucket is so small that it is sent whole, unless it has the cells of a sliding window.
+// fewSlots is the number of slots up to which a bucket is so small that it is sent whole, unless it
+// has the cells of a sliding window.
 const fewSlots = 8
 
 // Drain appends the items that were changed here since the last time.
@@ -113,7 +120,8 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		for _, pos := range s.dirty {
 			here := s.row(pos)
 			id := here.id()
-			// The take that opens a slot in a small bucket is sent whole, so that peers notice if this node lacks their takes.
+			// The take that opens a slot in a small bucket is sent whole, so that peers notice if
+			// this node lacks their takes.
 			if len(here.Slots()) > fewSlots || here.HasCells() && here.dirty == dirtySlot {
 				id |= [...]uint32{dirtySlot: slotItem, dirtyNewSlot: slotItem | openedItem, dirtyBucket: 0}[here.dirty]
 			}
@@ -134,7 +142,8 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 	return ids
 }
 
-// Pack appends a batch of at most max bytes with the first items of ids, and returns how many of them it has covered.
+// Pack appends a batch of at most max bytes with the first items of ids, and returns how many of
+// them it has covered.
 func (c *Collection) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 	return c.PackFor(dst, ids, max, gossip.Version)
 }
@@ -156,8 +165,8 @@ func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte
 	return c.packer.Take(dst), covered
 }
 
-// addGroup packs the first few buckets of ids, as long as they are in one shard. Drain and Scan list them shard by shard. It returns how many it
-// has covered, and false if the batch is full.
+// addGroup packs the first few buckets of ids, as long as they are in one shard. Drain and Scan
+// list them shard by shard. It returns how many it has covered, and false if the batch is full.
 func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits bool) {
 	s := &c.store.shards[ids[0]>>localBits]
 	s.mu.Lock()
@@ -182,7 +191,8 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 	return len(group), true
 }
 
-// add packs a bucket, or only this node's slot if id asks for that. It returns false if the batch is full. The caller holds the shard's lock.
+// add packs a bucket, or only this node's slot if id asks for that. It returns false if the batch
+// is full. The caller holds the shard's lock.
 func (c *Collection) add(e row, id uint32, max, version int) bool {
 	l := c.store.holder(e)
 	if l == nil {
@@ -197,7 +207,8 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	l = c.store.resolveForPeer(e, l)
 	r := l.Reading()
 	c.store.prepare(e, l)
-	// Only a copy is refilled. If the bucket had refill that its stored copy lacks, a change of the plan would add nothing to it, and would not be saved.
+	// Only a copy is refilled. If the bucket had refill that its stored copy lacks, a change of the
+	// plan would add nothing to it, and would not be saved.
 	sent := e.Bucket
 	if c.store.CaughtUp() && !l.Strict { // a starting node may not know the rate. For strict limits, see refillTo
 		sent.Advance(&l.Definition, r)
@@ -229,7 +240,8 @@ func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
 	return e.ErasedBefore() == 0
 }
 
-// Scan appends the IDs of up to most items, starting at from. It returns the ID at which to continue, or 0 at the end.
+// Scan appends the IDs of up to most items, starting at from. It returns the ID at which to
+// continue, or 0 at the end.
 func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32) {
 	if from == 0 {
 		ids = append(ids, setItem)
@@ -245,8 +257,10 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 	return ids, next
 }
 
-// Sums computes the checksums by which nodes compare their buckets. The state is 0 unless a bucket has been idle for so long that all nodes should have the
-// same copy. It hashes the takes but not the refill: each node applies a new rate at a slightly different time, so the refill can differ permanently.
+// Sums computes the checksums by which nodes compare their buckets. The state is 0 unless a bucket
+// has been idle for so long that all nodes should have the same copy. It hashes the takes but not
+// the refill: each node applies a new rate at a slightly different time, so the refill can differ
+// permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
 	withWindows := s.allKnow(peerapi.RecordsSince)                                    // older nodes keep only the present window
@@ -271,11 +285,13 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 	})
 }
 
-// auditMargin excludes the counts of a sliding window that are about to expire from the checksums that nodes compare. Otherwise the copies of a short
-// sliding window would often differ only because two nodes have hashed them at different times.
+// auditMargin excludes the counts of a sliding window that are about to expire from the checksums
+// that nodes compare. Otherwise the copies of a short sliding window would often differ only
+// because two nodes have hashed them at different times.
 const auditMargin = 10 * time.Second
 
-// sumOf hashes a bucket's slots. It adds their hashes, because the order of slots differs between nodes.
+// sumOf hashes a bucket's slots. It adds their hashes, because the order of slots differs between
+// nodes.
 func sumOf(b *crdt.Bucket, name uint64) uint64 {
 	sum := crdt.Mix(name, uint64(b.Gen))
 	for _, s := range b.Slots() {

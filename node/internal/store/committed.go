@@ -15,8 +15,9 @@ type Committed struct {
 	Spread bool // whether this node gossips what the batch adds
 }
 
-// MergeCommitted merges a batch that may have been packed under earlier or later limits. A bucket that no limit holds now is set aside, as a
-// stored one is. It returns an error if it could not keep a bucket.
+// MergeCommitted merges a batch that may have been packed under earlier or later limits. A bucket
+// that no limit holds now is set aside, as a stored one is. It returns an error if it could not
+// keep a bucket.
 func (s *Store) MergeCommitted(c Committed) (err error) {
 	if len(c.Batch) == 0 {
 		return nil
@@ -68,8 +69,9 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 	return ""
 }
 
-// mayBeOtherLockout reports whether a received bucket may be a lockout from another definition of its limit. The parameter of is the version of the
-// sender's limits. Skipping such a bucket is safe: if it is valid after all, gossip delivers it once both nodes have the same limits.
+// mayBeOtherLockout reports whether a received bucket may be a lockout from another definition of
+// its limit. The parameter of is the version of the sender's limits. Skipping such a bucket is
+// safe: if it is valid after all, gossip delivers it once both nodes have the same limits.
 func (s *Store) mayBeOtherLockout(l *Limit, of crdt.Edition) bool {
 	return of != s.InForce().Set.Edition && isLocks(l) && s.catalog.has(window{name: l.Name}, func(other *series) bool { return other.id != l.Series })
 }

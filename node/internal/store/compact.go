@@ -8,15 +8,17 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// A dead slot is one that nobody writes to any more. These are how many a bucket may have before it is compacted.
+// A dead slot is one that nobody writes to any more. These are how many a bucket may have before it
+// is compacted.
 const (
 	maxDeadSlots   = 32
 	maxStrictSlots = 1024 // for a strict limit; higher, because compacting can lose the charges of unreachable members
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes compacting can lose; below the 4,096 that every release can decode
 )
 
-// regenerates reports whether this node should compact a bucket now. Compacting can discard the takes of a member that is cut off, so it normally waits
-// until every member has been reachable for two gossip leases. The parameter coordinates is true on the leader of strict limits.
+// regenerates reports whether this node should compact a bucket now. Compacting can discard the
+// takes of a member that is cut off, so it normally waits until every member has been reachable for
+// two gossip leases. The parameter coordinates is true on the leader of strict limits.
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
 	a := s.cfg.Refill.State.Load()
 	expected := a.Expected(v)
@@ -37,8 +39,9 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	return a.Majority && owner(reached, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
 }
 
-// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because it must agree with nodes of the first release, which
-// use this hash. If two nodes compacted the same bucket, one result would replace the other, and takes would be lost.
+// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because
+// it must agree with nodes of the first release, which use this hash. If two nodes compacted the
+// same bucket, one result would replace the other, and takes would be lost.
 func owner(members []gossip.Member, key string) (name string) {
 	best := uint64(0)
 	for _, m := range members {

@@ -30,8 +30,8 @@ func TestFoldingWaitsForOlderMembers(t *testing.T) {
 	}
 }
 
-// A quota's bucket whose old slots were folded into one must not be evicted. Peers would treat the takes from a new bucket as already included in the
-// folded slot, and drop them.
+// A quota's bucket whose old slots were folded into one must not be evicted. Peers would treat the
+// takes from a new bucket as already included in the folded slot, and drop them.
 func TestFoldedQuotaIsNotEvicted(t *testing.T) {
 	s := New(Config{Registry: &limit.Registry{Time: &timeofday.Clock{Config: timeofday.Config{Wall: time.Now}}}})
 	l := &Limit{Definition: crdt.Definition{Capacity: 10 * crdt.Token, Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations}}}

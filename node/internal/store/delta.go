@@ -11,10 +11,12 @@ import (
 	"github.com/openclaw/edge/node/internal/delta"
 )
 
-// A delta has the buckets that have changed, and a tombstone for each that was evicted. Merging a bucket with a copy from before its eviction would count
-// usage that was refilled long ago. So a restore takes a bucket only from the writer's newest value that has the bucket or its tombstone.
+// A delta has the buckets that have changed, and a tombstone for each that was evicted. Merging a
+// bucket with a copy from before its eviction would count usage that was refilled long ago. So a
+// restore takes a bucket only from the writer's newest value that has the bucket or its tombstone.
 //
-// Tombstones are the key of an empty bucket of the limit tombstoneName, which older releases drop like that of any unknown limit:
+// Tombstones are the key of an empty bucket of the limit tombstoneName, which older releases drop
+// like that of any unknown limit:
 //
 //	┌───────────────────────────┬───────────────────────────┬─────
 //	│ bucketID, big endian (8)  │ bucketID, big endian (8)  │ …
@@ -25,11 +27,13 @@ const (
 
 	noteName = "!note" // like tombstoneName, for delta.Request.Note
 
-	// maxTombstones is how many a shard keeps for one delta. After more evictions, as in a flood of keys, their segments are written whole.
+	// maxTombstones is how many a shard keeps for one delta. After more evictions, as in a flood of
+	// keys, their segments are written whole.
 	maxTombstones = 2048
 )
 
-// bucketID is a hash of an active bucket's limit, key and window. Its upper bits are the bucket's segment.
+// bucketID is a hash of an active bucket's limit, key and window. Its upper bits are the bucket's
+// segment.
 type bucketID uint64
 
 func idOf(name, key string, b *crdt.Bucket) bucketID {
@@ -64,7 +68,8 @@ func (s *Store) markBucket(name, key string) {
 	}
 }
 
-// bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside. name is that of its limit.
+// bury makes the next snapshot remove the stored copies of a bucket, which must not be set aside.
+// name is that of its limit.
 func (s *Store) bury(b row, name string) {
 	if b.is(buried) {
 		return
@@ -86,7 +91,8 @@ func Deltas(c *Collection) delta.Collection { return deltas{c} }
 
 type deltas struct{ *Collection }
 
-// eachShard calls visit under the lock of each shard, after it has marked the changes that gossip has not drained yet.
+// eachShard calls visit under the lock of each shard, after it has marked the changes that gossip
+// has not drained yet.
 func (d deltas) eachShard(visit func(*shard, *changes)) {
 	for i := range d.store.shards {
 		d.visitShard(i, visit)
@@ -148,7 +154,8 @@ func tombstoneOf(ids ...bucketID) record {
 	return carrierOf(tombstoneName, key)
 }
 
-// walkMarked is like Store.walkStrides, for the buckets of the present delta and those that have changed since.
+// walkMarked is like Store.walkStrides, for the buckets of the present delta and those that have
+// changed since.
 func (d deltas) walkMarked(visit func(row), goOn func() bool) {
 	for i := range d.store.shards {
 		var positions []uint32
@@ -185,7 +192,8 @@ func (d deltas) NewReader() delta.Reader {
 	}
 }
 
-// chainReader selects the buckets and records to load from the bases and deltas of one writer. It is nil for a batch that belongs to no chain.
+// chainReader selects the buckets and records to load from the bases and deltas of one writer. It
+// is nil for a batch that belongs to no chain.
 type chainReader struct {
 	delta.Value                     // the one that is being loaded
 	noteOfValue []byte              // its delta.Request.Note
@@ -216,7 +224,8 @@ func (r *chainReader) wants(segment int) bool {
 	return r == nil || !r.IsDelta || r.Segments>>segment&1 == 1
 }
 
-// isNewest reports whether no newer delta has an item of the present value. If so, the item hides its older copies.
+// isNewest reports whether no newer delta has an item of the present value. If so, the item hides
+// its older copies.
 func (r *chainReader) isNewest(id bucketID) bool {
 	if r == nil {
 		return true

@@ -10,8 +10,9 @@ import (
 // minDowntime is the smallest step of a clock that counts as a downtime. It is longer than a tick.
 const minDowntime = crdt.Instant(250 * time.Millisecond)
 
-// RefillDowntime gives token buckets the refill for a downtime at their former rate, if the node was restarted with another one. The downtime is a
-// jump of a limit's clock since the previous call. So the node's tick calls it before and after each step that may add the downtime to the clocks.
+// RefillDowntime gives token buckets the refill for a downtime at their former rate, if the node
+// was restarted with another one. The downtime is a jump of a limit's clock since the previous
+// call. So the node's tick calls it before and after each step that may add the downtime to the clocks.
 func (s *Store) RefillDowntime() {
 	h := s.active.Load()
 	s.previousRun(h)
@@ -52,8 +53,9 @@ func (s *Store) RefillDowntime() {
 	})
 }
 
-// refillAdapted is RefillDowntime for b, the copy of a stored bucket that FinishStart has adapted to the limit to. A merge keeps the larger of two
-// refills, so without this, the usage that a lower capacity forgives would replace the refill of the downtime.
+// refillAdapted is RefillDowntime for b, the copy of a stored bucket that FinishStart has adapted
+// to the limit to. A merge keeps the larger of two refills, so without this, the usage that a lower
+// capacity forgives would replace the refill of the downtime.
 func (s *Store) refillAdapted(b *crdt.Bucket, r *record, to *Limit) {
 	if at, ok := s.upAt[to.Series]; ok && r.stoppedAt != 0 && r.was != nil {
 		b.Advance(&r.was.For(r.key).Definition, at)

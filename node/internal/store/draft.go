@@ -8,9 +8,10 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// Draft holds the buckets in the working copy of the leader of strict limits. A Store with a Draft shares the table, its locks and its counters
-// with the node's Store, but opens a private copy of each bucket. So nothing that it changes is read, gossiped or saved until the result of
-// Pack has been committed and merged.
+// Draft holds the buckets in the working copy of the leader of strict limits. A Store with a Draft
+// shares the table, its locks and its counters with the node's Store, but opens a private copy of
+// each bucket. So nothing that it changes is read, gossiped or saved until the result of Pack has
+// been committed and merged.
 //
 // The zero value is empty. A Draft and its Store are for one goroutine at a time.
 type Draft struct {
@@ -33,14 +34,15 @@ type draftBucket struct {
 	packedAs uint64 // the number of the last Pack that had the bucket
 }
 
-// WithDraft returns a view of the store that keeps its changes in d. Only opening buckets and taking from them goes through the draft.
+// WithDraft returns a view of the store that keeps its changes in d. Only opening buckets and
+// taking from them goes through the draft.
 func (s *Store) WithDraft(d *Draft) *Store {
 	d.store, d.buckets = &Store{table: s.table, draft: d}, map[draftKey]*draftBucket{}
 	return d.store
 }
 
-// DraftWriter returns the writer ID under which the node with ID w takes from a Draft. A draft needs slots of its own, because the node may change its
-// ordinary slot in the same bucket meanwhile.
+// DraftWriter returns the writer ID under which the node with ID w takes from a Draft. A draft
+// needs slots of its own, because the node may change its ordinary slot in the same bucket meanwhile.
 func DraftWriter(w crdt.Writer) crdt.Writer { return w ^ 1 }
 
 // view returns the bucket to work on, given a key's row in the table. Caller holds the shard's lock.
@@ -51,8 +53,8 @@ func (s *Store) view(b row, l *Limit, key string) row {
 	return s.draft.open(b, l, key)
 }
 
-// open returns a row whose entry is the draft's private copy of the bucket b, after merging b's latest state into that copy. l is nil for a bucket that
-// belongs to no active limit.
+// open returns a row whose entry is the draft's private copy of the bucket b, after merging b's
+// latest state into that copy. l is nil for a bucket that belongs to no active limit.
 func (d *Draft) open(b row, l *Limit, key string) row {
 	if b.entry == nil && l != nil && d.buckets[draftKey{l.Series, key}] != nil { // the table has evicted it as unused
 		b = d.store.create(b.shard, l, key, Admit)
@@ -66,7 +68,8 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 	own := d.buckets[draftKey{b.series, key}]
 	switch {
 	case own == nil:
-		// The private copy is marked as dirty below, so that row.touch never adds it to the changes that gossip sends.
+		// The private copy is marked as dirty below, so that row.touch never adds it to the changes
+		// that gossip sends.
 		own = &draftBucket{entry: newEntry(key, b.series, int(b.segment)-1, b.Clone())}
 		own.dirty = dirtyBucket
 		d.buckets[draftKey{own.series, own.key()}] = own
@@ -95,8 +98,9 @@ func (b *draftBucket) merge(l *Limit, committed crdt.Bucket) {
 	b.Join(&committed)
 }
 
-// slotIn returns the slot that the draft writes to. A private copy is released after each commit, and forgets which slot was its own. Opening a
-// new one each time would make the bucket grow, so the draft continues its slot with the highest serial.
+// slotIn returns the slot that the draft writes to. A private copy is released after each commit,
+// and forgets which slot was its own. Opening a new one each time would make the bucket grow, so
+// the draft continues its slot with the highest serial.
 func (d *Draft) slotIn(b *crdt.Bucket) crdt.SlotID {
 	id := crdt.SlotID{Writer: DraftWriter(d.store.cfg.Writer)}
 	for _, s := range b.Slots() {
@@ -110,7 +114,8 @@ func (d *Draft) slotIn(b *crdt.Bucket) crdt.SlotID {
 	return id
 }
 
-// Pack returns all buckets that were opened since the last call. The draft keeps them until Release is called with this number or a higher one.
+// Pack returns all buckets that were opened since the last call. The draft keeps them until Release
+// is called with this number or a higher one.
 func (d *Draft) Pack(number uint64) []byte {
 	var packer crdt.Packer
 	packer.Reset(d.store.InForce().Set.Edition)
@@ -133,7 +138,8 @@ func (d *Draft) Pack(number uint64) []byte {
 	return packer.Take(nil)
 }
 
-// Release forgets the private copies that were last packed with this number or a lower one. The table must already have their changes.
+// Release forgets the private copies that were last packed with this number or a lower one. The
+// table must already have their changes.
 func (d *Draft) Release(number uint64) {
 	maps.DeleteFunc(d.buckets, func(_ draftKey, b *draftBucket) bool { return !b.isOpened && b.packedAs <= number })
 }

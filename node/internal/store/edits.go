@@ -15,13 +15,15 @@ type edit struct {
 	old, next *holders
 	isHearsay bool // old is not from this node's disk, but from a store or a peer; see noteEarlier
 
-	// appliedAs is the version number of the new limits if an earlier run of the node has already applied this edit, and otherwise 0. That run may have
-	// crashed before its next snapshot, so stored buckets can still be from before the edit.
+	// appliedAs is the version number of the new limits if an earlier run of the node has already
+	// applied this edit, and otherwise 0. That run may have crashed before its next snapshot, so
+	// stored buckets can still be from before the edit.
 	appliedAs uint64
 }
 
-// recordOf returns the record for a bucket that the edit may set aside. The parameter was is the bucket's limit before the edit. If a quota's usage
-// continues under the new limits, its lockouts are assigned to the new definition, so that they continue too.
+// recordOf returns the record for a bucket that the edit may set aside. The parameter was is the
+// bucket's limit before the edit. If a quota's usage continues under the new limits, its lockouts
+// are assigned to the new definition, so that they continue too.
 func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 	owner, next := e.old.owners[was.Name], e.next.owners[was.Name]
 	if isQuota(owner) && isQuota(next) && owner.First == next.First {
@@ -33,7 +35,8 @@ func (e *edit) recordOf(was *Limit, key string, b *crdt.Bucket) record {
 // isQuota reports whether l is a quota. It returns false for nil.
 func isQuota(l *Limit) bool { return l != nil && l.Window != crdt.NoWindow }
 
-// keepsBuckets reports whether an edit leaves all buckets of a series as they are, apart from their capacity and rate. Either limit may be nil.
+// keepsBuckets reports whether an edit leaves all buckets of a series as they are, apart from their
+// capacity and rate. Either limit may be nil.
 func keepsBuckets(was, l *Limit) bool {
 	if was == nil || l == nil {
 		return false
@@ -42,17 +45,21 @@ func keepsBuckets(was, l *Limit) bool {
 	return sameKeys && was.Quota() == l.Quota() && was.Strict == l.Strict
 }
 
-// resizes reports whether an edit changes the capacity or rate of a series' token buckets. A running lockout keeps its length. Either limit may
-// be nil.
+// resizes reports whether an edit changes the capacity or rate of a series' token buckets. A
+// running lockout keeps its length. Either limit may be nil.
 func resizes(was, l *Limit) bool { return was != nil && l != nil && !isLocks(l) && l.Differs(was) }
 
-// Activate replaces the limits. If adapt is true, token buckets are also adapted to their new capacity and rate.
+// Activate replaces the limits. If adapt is true, token buckets are also adapted to their new
+// capacity and rate.
 //
 // Takes continue meanwhile, so Activate walks the table up to three times:
 //
-//  1. Under the old limits, it drops or annotates the buckets of ended windows that the edit could otherwise bring back by accident.
-//  2. With the old and the new series both active, it gives the new limits all their buckets, before any take uses them.
-//  3. Under the new limits, it sets aside what the old ones have left, including the takes since the second walk.
+//  1. Under the old limits, it drops or annotates the buckets of ended windows that the edit could
+//     otherwise bring back by accident.
+//  2. With the old and the new series both active, it gives the new limits all their buckets,
+//     before any take uses them.
+//  3. Under the new limits, it sets aside what the old ones have left, including the takes since
+//     the second walk.
 func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.editing.Lock()
 	defer s.editing.Unlock()
@@ -105,8 +112,9 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	}
 }
 
-// reviewIfEnded drops or sets aside a bucket whose window has ended, if the edit affects that window. Sweep would do the same later, but then its timing
-// would decide whether the edit brings the usage back.
+// reviewIfEnded drops or sets aside a bucket whose window has ended, if the edit affects that
+// window. Sweep would do the same later, but then its timing would decide whether the edit brings
+// the usage back.
 func (s *Store) reviewIfEnded(e *edit, b row, seriesChanges bool) {
 	if b.is(setAside) || s.holder(b) != nil {
 		return
@@ -145,8 +153,9 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	}
 }
 
-// noteEdit records for how long the buckets of a series must be kept in case the edit is reverted. The series gets such a note if the edit deactivates it,
-// or gives it to a shorter window. It loses the note once an active limit keeps its buckets for at least as long as the note would.
+// noteEdit records for how long the buckets of a series must be kept in case the edit is reverted.
+// The series gets such a note if the edit deactivates it, or gives it to a shorter window. It loses
+// the note once an active limit keeps its buckets for at least as long as the note would.
 func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	isUpcoming := isQuota(was) && !was.IsPresent() && s.now().Before(was.Start()) // a revert needs nothing from a window that has not begun
@@ -169,8 +178,9 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 	}
 }
 
-// KeepShortenedWindows keeps the usage of each quota's present window for as long as the history of edits says; see history.History.KeptUntil. Refunds
-// rely on that history, so this must not depend on whether the longer window had any buckets.
+// KeepShortenedWindows keeps the usage of each quota's present window for as long as the history of
+// edits says; see history.History.KeptUntil. Refunds rely on that history, so this must not depend
+// on whether the longer window had any buckets.
 func (s *Store) KeepShortenedWindows(history func(limit string, began, end time.Time) (until, editedAt time.Time)) {
 	for _, l := range s.InForce().All {
 		if !isQuota(l) {
@@ -191,8 +201,9 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
 		s.applyFate(e.next, b, r)
-		// b is still valid even if Store.applyFate has moved the bucket to another inactive series, because that reuses the row. Send the bucket again,
-		// because a peer that started with the new limits has ignored it so far.
+		// b is still valid even if Store.applyFate has moved the bucket to another inactive series,
+		// because that reuses the row. Send the bucket again, because a peer that started with the
+		// new limits has ignored it so far.
 		if b.is(setAside) && b.IsQuota() {
 			b.touch(dirtyBucket)
 		}
@@ -204,24 +215,26 @@ func (s *Store) finishEdit(e *edit, b row) {
 	}
 }
 
-// aheadMark identifies a value of Bucket.Mark in a series whose limit used to have a window shorter than a minute. The clock of such a window runs ahead
-// of the refill clock, so the value is too high for the new limit; see rewind.
+// aheadMark identifies a value of Bucket.Mark in a series whose limit used to have a window shorter
+// than a minute. The clock of such a window runs ahead of the refill clock, so the value is too
+// high for the new limit; see rewind.
 type aheadMark struct {
 	series uint32
 	mark   crdt.Instant
 }
 
-// rewind lowers a bucket's Mark, the clock value up to which it was refilled, if that is left over from a window shorter than a minute. The clock of such
-// a window runs ahead, so the bucket would not refill until the limit's present clock had caught up. A merge keeps the higher Mark, so every copy that is
-// sent, saved or merged has to be rewound.
+// rewind lowers a bucket's Mark, the clock value up to which it was refilled, if that is left over
+// from a window shorter than a minute. The clock of such a window runs ahead, so the bucket would
+// not refill until the limit's present clock had caught up. A merge keeps the higher Mark, so every
+// copy that is sent, saved or merged has to be rewound.
 func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
 	r := l.Reading()
 	if b.Mark <= r || l.Window != crdt.NoWindow {
 		return
 	}
 	_, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark})
-	// A window shorter than a minute only sets Mark to multiples of its length. Any other value is from an earlier definition of the limit, and would
-	// shorten the next refill.
+	// A window shorter than a minute only sets Mark to multiples of its length. Any other value is
+	// from an earlier definition of the limit, and would shorten the next refill.
 	isBetweenSteps := l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0
 	if isAhead || isBetweenSteps {
 		b.Mark, b.Touched = r, min(b.Touched, r)

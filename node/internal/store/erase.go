@@ -9,8 +9,10 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// isErased reports whether an erasure covers a bucket. While it is in progress, it covers all of the customer's buckets. Afterwards, it covers
-// those that were last used before it, by the refill clock. Readings of that clock cannot be converted to a time of day, as it stalls and jumps in partitions.
+// isErased reports whether an erasure covers a bucket. While it is in progress, it covers all of
+// the customer's buckets. Afterwards, it covers those that were last used before it, by the refill
+// clock. Readings of that clock cannot be converted to a time of day, as it stalls and jumps in
+// partitions.
 func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 	e = s.ownersErasure(e, b)
 	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
@@ -22,8 +24,8 @@ func (s *Store) erasedSince(l *Limit, in *crdt.Entry, saved time.Time) bool {
 	return e.At > 0 && !saved.After(e.At.Time())
 }
 
-// prepare is called before a bucket is sent or saved. If the bucket's customer was erased, it records the time in the bucket, so that older copies are
-// discarded when they are merged with it.
+// prepare is called before a bucket is sent or saved. If the bucket's customer was erased, it
+// records the time in the bucket, so that older copies are discarded when they are merged with it.
 func (s *Store) prepare(b row, l *Limit) {
 	s.rewind(l, &b.Bucket)
 	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // outdated flags may hide an erasure
@@ -43,7 +45,8 @@ func (h *Handle) IsErased() bool {
 
 func (s *Store) hasErased() bool { return s.cfg.Customers != nil && s.cfg.Customers.HasErased() }
 
-// PurgeErased removes the buckets that erased customers have not used since their erasure, in all series.
+// PurgeErased removes the buckets that erased customers have not used since their erasure, in all
+// series.
 func (s *Store) PurgeErased() {
 	if !s.hasErased() {
 		return
@@ -60,7 +63,8 @@ func (s *Store) isRecordErased(h *holders, r *record) bool {
 	if !s.hasErased() {
 		return false
 	}
-	// The former limit is unknown, and may have been strict if its policy was quorum; see ledger.ErasureFor.
+	// The former limit is unknown, and may have been strict if its policy was quorum; see
+	// ledger.ErasureFor.
 	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}}
 	switch named := h.Find(r.name); {
 	case r.was != nil:
@@ -81,8 +85,8 @@ func (s *Store) Erasure(limit, key string) ledger.Erasure {
 	return s.erasureUnderAnyName(key, 0)
 }
 
-// erasureUnderAnyName is Erasure for a limit that no longer exists. It tries the key names of all active limits. If hashOfNames is not 0, a key
-// with one part only matches the name with that hash.
+// erasureUnderAnyName is Erasure for a limit that no longer exists. It tries the key names of all
+// active limits. If hashOfNames is not 0, a key with one part only matches the name with that hash.
 func (s *Store) erasureUnderAnyName(key string, hashOfNames int64) (all ledger.Erasure) {
 	key, _, _ = strings.Cut(key, "\x00")
 	for part := range strings.SplitSeq(key, "|") {

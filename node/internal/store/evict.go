@@ -9,17 +9,20 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// A limit holds max_buckets buckets. To make room for another, the node evicts a bucket whose key gains at most one token by that. If it finds
-// none, new keys share the overflow buckets.
+// A limit holds max_buckets buckets. To make room for another, the node evicts a bucket whose key
+// gains at most one token by that. If it finds none, new keys share the overflow buckets.
 //
-// So a flood of invented keys that take one token each evicts its own buckets, and leaves room for real users. A flood that takes two tokens per
-// key does fill the memory, until those have refilled. A key gains another token each time it is evicted, which happens about once per
+// So a flood of invented keys that take one token each evicts its own buckets, and leaves room for
+// real users. A flood that takes two tokens per key does fill the memory, until those have
+// refilled. A key gains another token each time it is evicted, which happens about once per
 // max_buckets/16 new keys.
 //
-// A customer with a plan, an override or a top-up always gets a bucket, and keeps it while anything is used.
+// A customer with a plan, an override or a top-up always gets a bucket, and keeps it while anything
+// is used.
 
-// accountRoom is how many buckets of such customers, and of peers, a limit may hold beyond max_buckets. They need a bound, because a key such as [org, user]
-// can give one customer any number of buckets.
+// accountRoom is how many buckets of such customers, and of peers, a limit may hold beyond
+// max_buckets. They need a bound, because a key such as [org, user] can give one customer any
+// number of buckets.
 const accountRoom = plan.Most
 
 // hasAccountRoom reports whether a limit has not used up its accountRoom.
@@ -27,8 +30,9 @@ func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+
 
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
-// mayDrop reports whether a bucket may be evicted. An evicted key starts again with a full bucket, and the parameter gain is the most that it may gain by
-// that. Later takes use a new slot (see retireSlot), so peers that still have the old bucket add them to it.
+// mayDrop reports whether a bucket may be evicted. An evicted key starts again with a full bucket,
+// and the parameter gain is the most that it may gain by that. Later takes use a new slot (see
+// retireSlot), so peers that still have the old bucket add them to it.
 func (s *Store) mayDrop(l *Limit, b *crdt.Bucket, r crdt.Instant, gain crdt.Milli) bool {
 	switch {
 	case b.Gen > l.First || b.IsCompacted(): // peers keep the compacted bucket, and would ignore the takes from a new one
@@ -46,7 +50,8 @@ func (s *Store) hasExpired(l *Limit, b *crdt.Bucket) bool {
 	return l.Expired(b, l.Reading()) && !b.RetainedAt(s.now())
 }
 
-// makeRoom reports whether a key may have a new bucket, after it has evicted another one if the limit may not grow. Caller holds the shard's lock.
+// makeRoom reports whether a key may have a new bucket, after it has evicted another one if the
+// limit may not grow. Caller holds the shard's lock.
 func (s *Store) makeRoom(sh *shard, l *Limit, key string, m Mode) bool {
 	switch {
 	case limit.IsOverflow(key), m == Admit && hasAccountRoom(l):
@@ -59,7 +64,8 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string, m Mode) bool {
 	return true
 }
 
-// evictUnused is evictOne for a bucket without usage. After a failure it waits for the clock's next tick, because a flooded quota has none.
+// evictUnused is evictOne for a bucket without usage. After a failure it waits for the clock's next
+// tick, because a flooded quota has none.
 func (s *Store) evictUnused(sh *shard, l *Limit) bool {
 	r, failedAt := l.Reading(), &sh.of(l.Index).noneUnusedAt
 	if r == *failedAt {
@@ -72,7 +78,8 @@ func (s *Store) evictUnused(sh *shard, l *Limit) bool {
 	return false
 }
 
-// evictOne tries to evict a bucket of a limit whose key gains at most so much by that, and reports whether it did. Caller holds the shard's lock.
+// evictOne tries to evict a bucket of a limit whose key gains at most so much by that, and reports
+// whether it did. Caller holds the shard's lock.
 func (s *Store) evictOne(sh *shard, l *Limit, most crdt.Milli) bool {
 	r, hand := l.Reading(), &sh.of(l.Index).hand // resume at the previous position, because buckets of one limit tend to be neighbors
 	for steps, tries := min(evictWalk, int(sh.next)-1), evictTry; steps > 0 && tries > 0; steps-- {
@@ -118,7 +125,8 @@ func (s *Store) evictEarly(b row, l *Limit) {
 	b.shard.count(l, EvictedMemory)
 }
 
-// create makes a full bucket for a key that has none, if there is memory for it. Caller holds the shard's lock.
+// create makes a full bucket for a key that has none, if there is memory for it. Caller holds the
+// shard's lock.
 func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 	if len(key) > crdt.MaxKey { // front ends hash longer keys, and no batch could hold one
 		return row{shard: sh}
@@ -154,7 +162,8 @@ func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
 	return s.slot()
 }
 
-// evict removes a bucket from memory, and with it the value of this node's slot. The parameters first and counts come from the bucket's series.
+// evict removes a bucket from memory, and with it the value of this node's slot. The parameters
+// first and counts come from the bucket's series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	counts.Held.Add(-1)
 	if b.is(setAside) {
@@ -165,7 +174,8 @@ func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	b.shard.remove(s.hash(b.key()), b.pos)
 }
 
-// erase removes a bucket, if there is one, from memory and from the next snapshot. It returns a row without an entry.
+// erase removes a bucket, if there is one, from memory and from the next snapshot. It returns a row
+// without an entry.
 func (s *Store) erase(b row) row {
 	if b.entry != nil {
 		in := s.catalog.get(b.series)
@@ -177,10 +187,12 @@ func (s *Store) erase(b row) row {
 
 func (s *Store) asideCount(b *crdt.Bucket) *atomic.Int64 { return &s.aside[min(1, windowOf(b))] }
 
-// retireSlot is called before a bucket is forgotten. Peers still have this node's slot in it, so a new slot with the same ID would start below their
-// value, and its takes would be lost. retireSlot therefore raises the serial for new slots. It does so only if the bucket may have had a slot
-// with the present serial, because a flood of keys would otherwise use up 32 bits within days. A compacted bucket may have had any slot. first
-// is the generation of a bucket that has not been compacted.
+// retireSlot is called before a bucket is forgotten. Peers still have this node's slot in it, so a
+// new slot with the same ID would start below their value, and its takes would be lost. retireSlot
+// therefore raises the serial for new slots. It does so only if the bucket may have had a slot with
+// the present serial, because a flood of keys would otherwise use up 32 bits within days. A
+// compacted bucket may have had any slot. first is the generation of a bucket that has not been
+// compacted.
 func (s *Store) retireSlot(e *entry, first uint32) {
 	last := s.slot()
 	drafted := crdt.SlotID{Writer: DraftWriter(last.Writer), Serial: last.Serial}

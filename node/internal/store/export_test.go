@@ -31,7 +31,8 @@ func (s *Store) BucketsBeside(key string) int { return int(s.shard(s.hash(key)).
 
 func (s *Store) SeriesCount() int { return len(s.catalog.byID) }
 
-// LeaveRoomAside pretends that so many buckets of quotas are set aside that only the given number still fit.
+// LeaveRoomAside pretends that so many buckets of quotas are set aside that only the given number
+// still fit.
 func (s *Store) LeaveRoomAside(n int64) { s.aside[1].Store(maxAside - n) }
 
 type Entry = entry
@@ -46,7 +47,8 @@ func (s *Store) MayRegenerate(v *gossip.View, e *Entry) bool {
 	return s.regenerates(v, new(Limit), e, false)
 }
 
-// DuringEdit calls f after an edit has begun to fill its new series, and before it takes effect. f may use only the shard of key.
+// DuringEdit calls f after an edit has begun to fill its new series, and before it takes effect. f
+// may use only the shard of key.
 func (s *Store) DuringEdit(key string, edit, f func()) {
 	other, before := &s.shards[(shardNumber(s.hash(key))+1)%Shards], s.active.Load()
 	last := &s.shards[(shardNumber(s.hash(key))+2)%Shards]

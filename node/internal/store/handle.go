@@ -18,7 +18,8 @@ const (
 	Admit              // it creates one even beyond max_buckets, for what must not be lost
 )
 
-// Handle is an open bucket. Its shard is locked, so the caller must be quick, and must not open another bucket before Close.
+// Handle is an open bucket. Its shard is locked, so the caller must be quick, and must not open
+// another bucket before Close.
 type Handle struct {
 	*crdt.Bucket        // nil if the key has no bucket
 	Limit        *Limit // with the capacity and rate of the bucket's customer. Without a bucket, it is the limit that was passed to Open
@@ -28,7 +29,8 @@ type Handle struct {
 	opened state
 }
 
-// state is a summary of a bucket that differs after any change. The sum of the slots is enough, because slots only grow.
+// state is a summary of a bucket that differs after any change. The sum of the slots is enough,
+// because slots only grow.
 type state struct {
 	gen           uint32
 	filled        crdt.Milli
@@ -47,7 +49,8 @@ func stateOf(b *crdt.Bucket) state {
 	return now
 }
 
-// Open locks a key's bucket in the series of a limit. The caller must call Close, even if there is no bucket.
+// Open locks a key's bucket in the series of a limit. The caller must call Close, even if there is
+// no bucket.
 func (s *Store) Open(l *Limit, key string, m Mode) Handle {
 	b := s.lockRow(l, key)
 	if b.entry == nil && m != Find {
@@ -66,8 +69,9 @@ func (s *Store) handle(b row, l *Limit) Handle {
 	return Handle{Bucket: &b.Bucket, Limit: l, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 
-// resolve returns the limit with the capacity and rate of a bucket's customer. If any customer has changed since the last call, it first applies
-// erasures and expired overrides to the bucket. That must precede any refill or take, which would make the bucket look more recent than those.
+// resolve returns the limit with the capacity and rate of a bucket's customer. If any customer has
+// changed since the last call, it first applies erasures and expired overrides to the bucket. That
+// must precede any refill or take, which would make the bucket look more recent than those.
 func (s *Store) resolve(b row, l *Limit) *Limit {
 	if b.customer.Asked != l.PlanChanges() {
 		s.refreshCustomer(b, l)
@@ -76,8 +80,9 @@ func (s *Store) resolve(b row, l *Limit) *Limit {
 	return l
 }
 
-// resolveForPeer is resolve for a bucket that is only sent or compared. A starting node leaves expired overrides to the peer and to the bucket's first
-// use: its refill clock may still lack the downtime, so it would date their end too early, and the bucket would refill from then on.
+// resolveForPeer is resolve for a bucket that is only sent or compared. A starting node leaves
+// expired overrides to the peer and to the bucket's first use: its refill clock may still lack the
+// downtime, so it would date their end too early, and the bucket would refill from then on.
 func (s *Store) resolveForPeer(b row, l *Limit) *Limit {
 	if s.CaughtUp() || b.customer.Asked == l.PlanChanges() {
 		return s.resolve(b, l)
@@ -89,7 +94,8 @@ func (s *Store) resolveForPeer(b row, l *Limit) *Limit {
 	return l
 }
 
-// refreshCustomer updates the customer data that a bucket caches, and applies an erasure or the end of an override to the bucket.
+// refreshCustomer updates the customer data that a bucket caches, and applies an erasure or the end
+// of an override to the bucket.
 func (s *Store) refreshCustomer(b row, l *Limit) {
 	// The bucket has already been adjusted for all overrides that have ended.
 	wasAdapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
@@ -105,7 +111,8 @@ func (s *Store) refreshCustomer(b row, l *Limit) {
 	}
 }
 
-// applyErasure updates the customer data that a bucket caches, and empties the bucket if its customer has been erased since its last use.
+// applyErasure updates the customer data that a bucket caches, and empties the bucket if its
+// customer has been erased since its last use.
 func (s *Store) applyErasure(b row, l *Limit) {
 	l.Of(b.key(), &b.Bucket, &b.customer)
 	if s.ownersErasure(ledger.Erasure{}, &b.Bucket).At > 0 {
@@ -138,7 +145,8 @@ func (h *Handle) markChange() {
 	}
 }
 
-// DiscardSurplus drops negative usage, which would pay for a charge, unless a correction is going to undo it.
+// DiscardSurplus drops negative usage, which would pay for a charge, unless a correction is going
+// to undo it.
 func (h *Handle) DiscardSurplus() {
 	if !h.KeepsSurplus(h.store.now().UnixMilli()) {
 		h.Discard()
@@ -151,7 +159,8 @@ func (h *Handle) Touch() { h.row.touch(dirtyBucket) }
 // Key returns the bucket's key.
 func (h *Handle) Key() string { return h.row.key() }
 
-// OwnSlot returns the ID for a new slot, which a change uses if this node has no slot in the bucket yet.
+// OwnSlot returns the ID for a new slot, which a change uses if this node has no slot in the bucket
+// yet.
 func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }
 
 // Pack adds the bucket to a batch of at most size bytes, and reports whether it fits.
@@ -160,8 +169,9 @@ func (h *Handle) Pack(p *crdt.Packer, size int) bool {
 	return p.Add(&h.Limit.Definition, h.row.key(), h.Bucket, h.Limit.Reading(), size)
 }
 
-// Each opens every active bucket, visits it and closes it. It may miss buckets that are created or evicted meanwhile. If the parameter rests is true, it
-// sleeps half of the time, so that takes rarely wait for its locks.
+// Each opens every active bucket, visits it and closes it. It may miss buckets that are created or
+// evicted meanwhile. If the parameter rests is true, it sleeps half of the time, so that takes
+// rarely wait for its locks.
 func (s *Store) Each(rests bool, visit func(*Handle)) {
 	var h Handle
 	s.walk(rests, func(b row) {
@@ -173,7 +183,8 @@ func (s *Store) Each(rests bool, visit func(*Handle)) {
 	})
 }
 
-// Keys visits the keys that have used a limit's series, from a cursor on, until visit returns false. It returns the cursor for that key, or 0.
+// Keys visits the keys that have used a limit's series, from a cursor on, until visit returns
+// false. It returns the cursor for that key, or 0.
 func (s *Store) Keys(l *Limit, from uint32, visit func(key string) bool) (next uint32) {
 	return s.scan(from, Shards, func(b row) bool { return b.series != l.Series || l.Stale(&b.Bucket) || visit(b.key()) })
 }

@@ -49,11 +49,13 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	return nil
 }
 
-// join merges one received bucket. The parameter of is the version of the sender's limits. The ID is 0 if nothing was kept.
+// join merges one received bucket. The parameter of is the version of the sender's limits. The ID
+// is 0 if nothing was kept.
 //
-// The error gossip.ErrNotYet makes the peer send the bucket again later. join returns it if the bucket needs limits that have not arrived yet.
-// It also returns it if the sender has older limits, whose rate must not refill buckets here. A starting node does accept those buckets, because
-// it may have no other source.
+// The error gossip.ErrNotYet makes the peer send the bucket again later. join returns it if the
+// bucket needs limits that have not arrived yet. It also returns it if the sender has older limits,
+// whose rate must not refill buckets here. A starting node does accept those buckets, because it
+// may have no other source.
 func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool, err error) {
 	s := c.store
 	force := s.InForce()
@@ -100,9 +102,10 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	return id, learnt, nil
 }
 
-// mergeNoted handles a quota's bucket that a peer has set aside, which it recognizes by the attached note (see noteSlots). It returns the ID of the row
-// that has changed, or 0. A note can be outdated, if a node was rolled back and has used the bucket since. Then mergeNoted only removes the note, and
-// isAside is false.
+// mergeNoted handles a quota's bucket that a peer has set aside, which it recognizes by the
+// attached note (see noteSlots). It returns the ID of the row that has changed, or 0. A note can be
+// outdated, if a node was rolled back and has used the bucket since. Then mergeNoted only removes
+// the note, and isAside is false.
 func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	if hasNote(in) {
 		if r := unpack(in); r.since != 0 && r.first != 0 && r.WithinBounds(true, maxStrictReading) {
@@ -112,7 +115,8 @@ func (s *Store) mergeNoted(in *crdt.Entry) (id uint32, isAside bool) {
 	return 0, false
 }
 
-// receive passes a copy of an inactive bucket to Store.applyFate, and returns the ID of the row that has changed, or 0.
+// receive passes a copy of an inactive bucket to Store.applyFate, and returns the ID of the row
+// that has changed, or 0.
 func (s *Store) receive(r record, from source) (id uint32) {
 	sh := s.lockShard(r.key)
 	defer sh.mu.Unlock()
@@ -125,8 +129,9 @@ func (s *Store) receive(r record, from source) (id uint32) {
 
 const maxStrictReading = crdt.Instant(1 << 61)
 
-// horizonOf returns the highest refill clock value that is plausible in a received bucket of l. The function in the second parameter returns that bound
-// for each refill clock. A quota keeps its buckets when on_partition is edited, so their values may be from any clock.
+// horizonOf returns the highest refill clock value that is plausible in a received bucket of l. The
+// function in the second parameter returns that bound for each refill clock. A quota keeps its
+// buckets when on_partition is edited, so their values may be from any clock.
 func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
 	if l.Strict { // the clock of strict limits keeps running while the refill clocks are stopped, so they are no bound for it
 		return maxStrictReading
@@ -148,9 +153,10 @@ func (s *Store) check(in *crdt.Entry, isValid bool) bool {
 
 // joinTaken merges a single slot, which has a peer's takes from a bucket.
 //
-// If the slot is neither new nor known here, there are two cases. If this node has just started, or peers have begun a new generation, the whole
-// bucket is on its way, and joinTaken returns gossip.ErrNotYet. Otherwise this node has evicted the bucket, and ignores the slot. Should it take
-// from that bucket again, the peers see what it lacks and send it; see Store.echo.
+// If the slot is neither new nor known here, there are two cases. If this node has just started, or
+// peers have begun a new generation, the whole bucket is on its way, and joinTaken returns
+// gossip.ErrNotYet. Otherwise this node has evicted the bucket, and ignores the slot. Should it
+// take from that bucket again, the peers see what it lacks and send it; see Store.echo.
 //
 // The slot of a sliding window is never ignored, because the peer sends each cell only once. Nor is
 // a quota's slot with more than one token. The node asks for the whole bucket instead.
@@ -209,8 +215,9 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 	return here.id(), learnt, nil
 }
 
-// skipSlot returns the result for a slot that a starting node does not merge, because its own copy is old. The initial sync will bring the whole bucket,
-// and under load, gossip.ErrNotYet would keep that sync from ending. After the sync, the cells of a sliding window would not come again.
+// skipSlot returns the result for a slot that a starting node does not merge, because its own copy
+// is old. The initial sync will bring the whole bucket, and under load, gossip.ErrNotYet would keep
+// that sync from ending. After the sync, the cells of a sliding window would not come again.
 func (s *Store) skipSlot(l *Limit) error {
 	if l.Sliding > 0 && s.cfg.View().Phase == gossip.Synced {
 		return gossip.ErrNotYet
@@ -218,12 +225,14 @@ func (s *Store) skipSlot(l *Limit) error {
 	return nil
 }
 
-// handleUnknownSlot handles a slot that is neither new nor in the bucket, which may have no entry. See joinTaken.
+// handleUnknownSlot handles a slot that is neither new nor in the bucket, which may have no entry.
+// See joinTaken.
 func (s *Store) handleUnknownSlot(here row, l *Limit, t *crdt.Taken) error {
 	if !s.CaughtUp() || here.entry != nil && here.Gen < t.Gen {
 		return gossip.ErrNotYet
 	}
-	// Compaction may have merged a quota's slot into another. If not, its node responds to the echo with the whole bucket.
+	// Compaction may have merged a quota's slot into another. If not, its node responds to the echo
+	// with the whole bucket.
 	if here.entry != nil && (here.Folds() || l.Sliding > 0) {
 		s.echo(here)
 	}

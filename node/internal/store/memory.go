@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Near --max-memory, the budget closes the limits that fill it. In such a limit, a new key gets a bucket only in place of one without usage. Unlike
-// max_buckets, that forgives no token, and rejects no copy with usage from a peer or a store.
+// Near --max-memory, the budget closes the limits that fill it. In such a limit, a new key gets a
+// bucket only in place of one without usage. Unlike max_buckets, that forgives no token, and
+// rejects no copy with usage from a peer or a store.
 
 const (
 	entryBytes = int64(unsafe.Sizeof(entry{})) + 16     // with its average share of the index
@@ -64,12 +65,14 @@ func (s *Store) SetBudget(b *memory.Budget) {
 // Budget returns the node's memory budget, which may be nil.
 func (s *Store) Budget() *memory.Budget { return s.meter.budget }
 
-// isClosed reports whether --max-memory lets a limit grow no further. Lockouts are exempt, because only a key with a bucket of its own gets one.
+// isClosed reports whether --max-memory lets a limit grow no further. Lockouts are exempt, because
+// only a key with a bucket of its own gets one.
 func (s *Store) isClosed(l *Limit) bool {
 	return !s.Budget().Admits(memory.Buckets(l.Name)) && !isLocks(l)
 }
 
-// isKnown reports whether a key without a bucket is not new to a closed limit. Caller holds the shard's lock.
+// isKnown reports whether a key without a bucket is not new to a closed limit. Caller holds the
+// shard's lock.
 func (s *Store) isKnown(sh *shard, l *Limit, key string) bool {
 	mayArrive := !s.CaughtUp() && s.Budget().AdmitsKnown(memory.Buckets(l.Name)) // its bucket or plan
 	if mayArrive || key == limit.GlobalKey || l.HasAccount(key) {
@@ -84,7 +87,8 @@ func (s *Store) isKnown(sh *shard, l *Limit, key string) bool {
 	return false
 }
 
-// countOwn counts a bucket that a request creates. The first shard stands for all, and has the data measured whenever it has grown by about 1%.
+// countOwn counts a bucket that a request creates. The first shard stands for all, and has the data
+// measured whenever it has grown by about 1%.
 func (s *Store) countOwn(sh *shard) {
 	sh.added.Own++
 	if sh.number == 0 && sh.added.Own%uint32(4+sh.live/128) == 0 {
@@ -92,8 +96,9 @@ func (s *Store) countOwn(sh *shard) {
 	}
 }
 
-// holdPlace gives the key of an ended window's bucket an empty one in the present window, if memory is short. Otherwise the key would be new when it
-// returns. A key that does not use that bucket gets no further one.
+// holdPlace gives the key of an ended window's bucket an empty one in the present window, if memory
+// is short. Otherwise the key would be new when it returns. A key that does not use that bucket
+// gets no further one.
 func (s *Store) holdPlace(b row) {
 	if s.Budget().Shortage() == nil || b.is(setAside) || !b.IsQuota() {
 		return
@@ -139,7 +144,8 @@ func (s *Store) leastCellBytes(b row, peers int64) int64 {
 	return min(cells*looseCellBytes, 2*looseCellBytes+cells*(packedCellBytes+min(peers, 2)*peerCellBytes))
 }
 
-// footprint returns the size of a bucket, whose cells, if it has any, count as at least leastCells bytes.
+// footprint returns the size of a bucket, whose cells, if it has any, count as at least leastCells
+// bytes.
 func (e *entry) footprint(leastCells int64) footprint {
 	f := footprint{heap: e.bytes(), saved: savedEntryBytes + int64(e.keyLen) + int64(len(e.Slots()))*savedSlotBytes}
 	if cells := crdt.CellBytes(&e.Bucket); cells > 0 {
@@ -158,8 +164,8 @@ func (e *entry) footprint(leastCells int64) footprint {
 	return f
 }
 
-// Measure returns the size of each limit's buckets. Unless all is true, it visits only the shards that have grown or shrunk, and one other. So takes
-// need not count bytes. Calls must not overlap.
+// Measure returns the size of each limit's buckets. Unless all is true, it visits only the shards
+// that have grown or shrunk, and one other. So takes need not count bytes. Calls must not overlap.
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.turn = (m.turn + 1) % Shards
@@ -181,7 +187,8 @@ func (s *Store) Measure(all bool) memory.Sizes {
 			bySeries[id] = bySeries[id].plus(bytes)
 		}
 	}
-	// A quota that keeps its previous window doubles if all keys return. Half of that is counted in advance, and the rest fits above the threshold.
+	// A quota that keeps its previous window doubles if all keys return. Half of that is counted in
+	// advance, and the rest fits above the threshold.
 	for _, l := range s.InForce().All {
 		if previous := l.Previous(); previous != nil {
 			now, then := bySeries[l.Series], bySeries[previous.Series]

@@ -20,7 +20,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// A million buckets with 16-byte keys and one writer each take at most 200 bytes apiece. A scrape walks them all while takes continue.
+// A million buckets with 16-byte keys and one writer each take at most 200 bytes apiece. A scrape
+// walks them all while takes continue.
 func TestAMillionBucketsAreSmall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a million buckets; run go test without -short")
@@ -51,8 +52,8 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 	runtime.KeepAlive(keys)
 }
 
-// A flood has five times as many random keys as max_buckets, and empties each bucket at once. Memory stays bounded, existing keys keep their own
-// buckets, and new keys share the overflow buckets.
+// A flood has five times as many random keys as max_buckets, and empties each bucket at once.
+// Memory stays bounded, existing keys keep their own buckets, and new keys share the overflow buckets.
 func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 	tier.Full(t)
 	if testing.Short() {

@@ -7,9 +7,11 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 )
 
-// mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its plan or newer limits may not have arrived. Refilling at
-// the wrong rate could erase usage for good, and the result would depend on the order of arrival. The bucket is refilled when it is next used instead. If
-// one copy was refilled up to a later time than the other, the other loses only its refill between those two times.
+// mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its
+// plan or newer limits may not have arrived. Refilling at the wrong rate could erase usage for
+// good, and the result would depend on the order of arrival. The bucket is refilled when it is next
+// used instead. If one copy was refilled up to a later time than the other, the other loses only
+// its refill between those two times.
 func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replace, learnt, lacks bool) {
 	if mine == nil {
 		return true, true, false
@@ -33,8 +35,9 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 	return false, learnt, lacks
 }
 
-// wasEvicted reports whether a node that has a slot in the copy old has since evicted the bucket, and has a new slot in the copy b. A node evicts only a
-// bucket that has refilled, so the older copy must be refilled before the two are merged.
+// wasEvicted reports whether a node that has a slot in the copy old has since evicted the bucket,
+// and has a new slot in the copy b. A node evicts only a bucket that has refilled, so the older
+// copy must be refilled before the two are merged.
 func wasEvicted(old, b *crdt.Bucket) bool {
 	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
 		_, known := b.Slot(was.SlotID)
@@ -44,9 +47,10 @@ func wasEvicted(old, b *crdt.Bucket) bool {
 	})
 }
 
-// wasForgotten reports whether the copy old of a token bucket is from before the bucket expired, and the copy b from after the key has returned. Merging
-// the two would add their takes, but not their refill. They must share no slot, and old must have expired at the key's rate as far as that is known, or
-// else have been idle for long enough before a node evicted it.
+// wasForgotten reports whether the copy old of a token bucket is from before the bucket expired,
+// and the copy b from after the key has returned. Merging the two would add their takes, but not
+// their refill. They must share no slot, and old must have expired at the key's rate as far as that
+// is known, or else have been idle for long enough before a node evicted it.
 func wasForgotten(l *Limit, old, b *crdt.Bucket) bool {
 	wasIdle := l.Window == crdt.NoWindow && l.Idle != 0 && old.Mark < b.Mark && b.Mark-old.Touched >= l.Idle
 	if !wasIdle || sharesTakes(old, b) {
@@ -62,9 +66,10 @@ func sharesTakes(a, b *crdt.Bucket) bool {
 	})
 }
 
-// supersedes reports whether the copy b includes all takes of the copy old, and the latter was last refilled before the given clock value. Starting nodes
-// and idle keys have such old copies. They must not be refilled before a merge: b already includes their refill, and the present rate may be higher than
-// the one that applied in between.
+// supersedes reports whether the copy b includes all takes of the copy old, and the latter was last
+// refilled before the given clock value. Starting nodes and idle keys have such old copies. They
+// must not be refilled before a merge: b already includes their refill, and the present rate may be
+// higher than the one that applied in between.
 func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 	if b == nil || old == nil || b.Gen != old.Gen || old.Mark >= min(b.Mark, before) {
 		return false
@@ -77,12 +82,14 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 	return true
 }
 
-// source is where a copy of a bucket comes from. If a stored copy adds anything, the bucket is sent to peers.
+// source is where a copy of a bucket comes from. If a stored copy adds anything, the bucket is sent
+// to peers.
 type source bool
 
 const fromPeer, fromStore source = false, true
 
-// merge merges a copy of a bucket into the series of l, which has the capacity and rate of the key's customer. The ID is 0 if nothing was kept.
+// merge merges a copy of a bucket into the series of l, which has the capacity and rate of the
+// key's customer. The ID is 0 if nothing was kept.
 func (s *Store) merge(l *Limit, in *crdt.Entry, from source) (id uint32, learnt bool) {
 	sh := s.lockShard(keyOf(in))
 	defer sh.mu.Unlock()
@@ -90,14 +97,16 @@ func (s *Store) merge(l *Limit, in *crdt.Entry, from source) (id uint32, learnt 
 	return b.id(), learnt
 }
 
-// endOverrides calls Limit.EndOverrides on a bucket that is about to be merged. b may be nil. A starting node leaves that to the bucket's first use,
-// because it may not know yet that the override was renewed. If usage is forgiven, the caller must send the bucket to peers: their copies had different
-// takes, so they may have forgiven a different amount.
+// endOverrides calls Limit.EndOverrides on a bucket that is about to be merged. b may be nil. A
+// starting node leaves that to the bucket's first use, because it may not know yet that the
+// override was renewed. If usage is forgiven, the caller must send the bucket to peers: their
+// copies had different takes, so they may have forgiven a different amount.
 func (s *Store) endOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
 	return b != nil && s.CaughtUp() && l.EndOverrides(key, b, l.Reading())
 }
 
-// mergeLocked is merge for a caller that holds the shard's lock. The row has no entry if nothing was kept.
+// mergeLocked is merge for a caller that holds the shard's lock. The row has no entry if nothing
+// was kept.
 func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket, from source) (here row, learnt bool) {
 	s.rewind(l, theirs)
 	s.followMark(l, theirs.Mark)
@@ -154,9 +163,10 @@ type merging struct {
 	isReplanned  bool         // the customer's rate may have changed since mine was last used
 }
 
-// findUnerased returns the table's row for the key of m, after removing the local bucket if its customer has been erased since its last use. isErased
-// reports whether the same is true of the received copy. An erasure is known from the table of accounts, or from a time that the other of the two buckets
-// records.
+// findUnerased returns the table's row for the key of m, after removing the local bucket if its
+// customer has been erased since its last use. isErased reports whether the same is true of the
+// received copy. An erasure is known from the table of accounts, or from a time that the other of
+// the two buckets records.
 func (s *Store) findUnerased(sh *shard, m *merging) (here row, isErased bool) {
 	here = sh.find(s.hash(m.key), m.limit.Series, m.key)
 	erasure := m.limit.Erasure(m.key)
@@ -166,7 +176,8 @@ func (s *Store) findUnerased(sh *shard, m *merging) (here row, isErased bool) {
 	return here, s.isErased(erasure, m.limit, m.theirs) || here.entry != nil && m.theirs.Touched < here.ErasedBefore()
 }
 
-// mayLackPlan reports whether the customer's plan may not have arrived yet. For a stored bucket, it can be in a segment that is loaded later.
+// mayLackPlan reports whether the customer's plan may not have arrived yet. For a stored bucket, it
+// can be in a segment that is loaded later.
 func (s *Store) mayLackPlan(m *merging) bool {
 	return !s.CaughtUp() || m.from == fromStore && m.mine == nil
 }
@@ -183,8 +194,8 @@ func (s *Store) mergeCopies(m *merging) (replace, learnt, lacks bool) {
 	return m.limit.Merge(m.mine, m.theirs, refillTo(m.limit, m.mine, m.theirs.Mark, m.at))
 }
 
-// createForCopy creates a row for a received bucket whose key has none. The row has no entry if there is no room, or if the bucket would be evicted again
-// at once.
+// createForCopy creates a row for a received bucket whose key has none. The row has no entry if
+// there is no room, or if the bucket would be evicted again at once.
 func (s *Store) createForCopy(sh *shard, m *merging) row {
 	l, mode := m.limit, Copy
 	isPaidFor := m.theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(m.key)
@@ -207,7 +218,8 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 	return here
 }
 
-// replaceBucket overwrites the bucket of a row. It copies the slots, because readAhead reuses their memory.
+// replaceBucket overwrites the bucket of a row. It copies the slots, because readAhead reuses their
+// memory.
 func (s *Store) replaceBucket(here row, l *Limit, b *crdt.Bucket) {
 	s.retireSlot(here.entry, l.First)
 	here.Bucket = *b
@@ -218,12 +230,14 @@ func (s *Store) replaceBucket(here row, l *Limit, b *crdt.Bucket) {
 	}
 }
 
-// maxEchoing is the largest cluster whose nodes reply at once with what a sender lacks. In a larger one, most of that is already on its way to the
-// sender, and many nodes would send the same reply. So there, replies are delayed and sent together.
+// maxEchoing is the largest cluster whose nodes reply at once with what a sender lacks. In a larger
+// one, most of that is already on its way to the sender, and many nodes would send the same reply.
+// So there, replies are delayed and sent together.
 const maxEchoing = 8
 
-// echo sends a whole bucket to peers, because one of them has sent a copy that lacks something. That peer would get the missing slots from their
-// writers anyway, but only this node has seen how the refill of the two copies differs.
+// echo sends a whole bucket to peers, because one of them has sent a copy that lacks something.
+// That peer would get the missing slots from their writers anyway, but only this node has seen how
+// the refill of the two copies differs.
 func (s *Store) echo(here row) {
 	if s.cfg.Refill.State.Load().Reachable <= maxEchoing {
 		here.touch(dirtyBucket)

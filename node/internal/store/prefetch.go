@@ -7,12 +7,14 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// In a large table, finding a bucket is three cache misses in a row: the index, the entry and its key. That is most of the cost of packing or
-// merging it. The misses of several buckets overlap only if no lock is taken between them, and no branch depends on them. So buckets are
-// handled in groups, and each of the three is loaded for the whole group before the next.
+// In a large table, finding a bucket is three cache misses in a row: the index, the entry and its
+// key. That is most of the cost of packing or merging it. The misses of several buckets overlap
+// only if no lock is taken between them, and no branch depends on them. So buckets are handled in
+// groups, and each of the three is loaded for the whole group before the next.
 const aheadEntries = 16
 
-// readAhead returns the next entries of the batch, also if an error follows them. Their slots are valid until the next call.
+// readAhead returns the next entries of the batch, also if an error follows them. Their slots are
+// valid until the next call.
 func (c *Collection) readAhead() ([]crdt.Entry, error) {
 	for i := range c.ahead {
 		if ok, err := c.reader.NextInto(&c.ahead[i]); !ok {
@@ -54,8 +56,8 @@ func (c *Collection) prefetch(entries []crdt.Entry) {
 	c.prefetchEntries(found)
 }
 
-// firstWithTag returns the position of the first entry with this tag, which is most likely the one that shard.find will return, or 0. It reads only the
-// index.
+// firstWithTag returns the position of the first entry with this tag, which is most likely the one
+// that shard.find will return, or 0. It reads only the index.
 func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 	for i := int(tag); ; i++ {
 		if word := s.index[i&(len(s.index)-1)]; word == 0 || uint32(word>>32) == tag {
@@ -64,7 +66,8 @@ func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 	}
 }
 
-// prefetchEntries reads both cache lines of each entry, and then the keys. The caller holds the locks of their shards.
+// prefetchEntries reads both cache lines of each entry, and then the keys. The caller holds the
+// locks of their shards.
 func (c *Collection) prefetchEntries(entries []*entry) {
 	var sum uint64
 	for _, e := range entries {
@@ -93,5 +96,6 @@ func (c *lastLimit) of(force *limit.InForce, e *crdt.Entry) *Limit {
 	return c.limit
 }
 
-// keyOf returns an entry's key without copying it. It is part of the batch, so it must not be kept: shard.insert makes a copy.
+// keyOf returns an entry's key without copying it. It is part of the batch, so it must not be kept:
+// shard.insert makes a copy.
 func keyOf(e *crdt.Entry) string { return unsafe.String(unsafe.SliceData(e.Key), len(e.Key)) }

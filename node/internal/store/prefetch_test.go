@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 )
 
-// Buckets are packed and merged in groups, which reuse their memory. No bucket may be skipped or get the slots of another one, wherever a batch ends.
+// Buckets are packed and merged in groups, which reuse their memory. No bucket may be skipped or
+// get the slots of another one, wherever a batch ends.
 func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 	var nodes neighbours
 	for range 3 {

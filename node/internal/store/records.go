@@ -10,12 +10,13 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A bucket holds an estimate, and the record of its reservation says whether to refund it. So a snapshot stores each record in the same value as its
-// bucket, and as of the same moment. Whichever values a restore then finds, the two agree. A record without a bucket is in the segment that the
+// A bucket holds an estimate, and the record of its reservation says whether to refund it. So a
+// snapshot stores each record in the same value as its bucket, and as of the same moment. Whichever
+// values a restore then finds, the two agree. A record without a bucket is in the segment that the
 // bucket would have.
 //
-// A batch of records is cut into the keys of empty buckets of the limit recordsName, which older releases drop like those of any unknown limit. A
-// key that is shorter than crdt.MaxKey ends the batch:
+// A batch of records is cut into the keys of empty buckets of the limit recordsName, which older
+// releases drop like those of any unknown limit. A key that is shorter than crdt.MaxKey ends the batch:
 //
 //	┌─────────────┬──────────────────────────────────────┐
 //	│ segment (1) │ the next piece of the batch (0..254) │
@@ -59,20 +60,25 @@ func (s *Store) ResaveRecord(g Segment) {
 // RewriteRecords makes the next snapshot write a segment whole, to remove records from the stores.
 func (s *Store) RewriteRecords(g Segment) { s.resaveSegments(g.bit()) }
 
-// Records is the table of reservations, as snapshots use it. Only the goroutine that saves and restores them calls it.
+// Records is the table of reservations, as snapshots use it. Only the goroutine that saves and
+// restores them calls it.
 type Records interface {
-	// Next starts a delta of a family, and returns how many of its records have changed since the previous call. It passes their buckets to
-	// include, without which a reader could get a settlement before the estimate that it refunds.
+	// Next starts a delta of a family, and returns how many of its records have changed since the
+	// previous call. It passes their buckets to include, without which a reader could get a
+	// settlement before the estimate that it refunds.
 	Next(family int, include func(limit, key string)) int
-	// Copy copies the records of some segments of a family. With isDelta, it takes only those that have changed since the last but one call of Next.
+	// Copy copies the records of some segments of a family. With isDelta, it takes only those that
+	// have changed since the last but one call of Next.
 	Copy(family int, in func(Segment) bool, isDelta bool) RecordCopies
 	// NoteValue is called for each value with items of a segment, before Load.
 	NoteValue(from Origin)
-	// Load merges a stored record. isNews reports whether the bucket that precedes it in its value had something that this node lacked.
+	// Load merges a stored record. isNews reports whether the bucket that precedes it in its value
+	// had something that this node lacked.
 	Load(rec *reservations.Reservation, from Origin, isNews bool)
 }
 
-// AttachRecords makes Save and Load include the reservations of the buckets. Save then requires Collection.Cut.
+// AttachRecords makes Save and Load include the reservations of the buckets. Save then requires
+// Collection.Cut.
 func AttachRecords(c *Collection, records Records) { c.reservations = records }
 
 // Origin describes a stored value with items of a segment.
@@ -88,7 +94,8 @@ func (c *Collection) origin(number int, made time.Time, clock crdt.Readings) Ori
 
 // RecordCopies hands out the records that Records.Copy has copied, each once.
 type RecordCopies interface {
-	// Of returns the records of a bucket that is being copied, as they are now. The caller holds the lock of Collection.Cut.
+	// Of returns the records of a bucket that is being copied, as they are now. The caller holds
+	// the lock of Collection.Cut.
 	Of(limit, key string, b *crdt.Bucket) []*reservations.Reservation
 	// End returns the remaining records. It must be called.
 	End() map[Segment][]*reservations.Reservation
@@ -114,7 +121,8 @@ func packRecords(records []*reservations.Reservation) (batches [][]byte, room in
 
 func roomFor(batch []byte) int { return len(batch) + (len(batch)/pieceBytes+2)*pieceOverhead }
 
-// addRecords adds batches of records to the k-th batch of buckets. None of them is divided between two values.
+// addRecords adds batches of records to the k-th batch of buckets. None of them is divided between
+// two values.
 func (p *packing) addRecords(k, segment int, batches [][]byte) {
 	for _, batch := range batches {
 		room := roomFor(batch)

@@ -10,12 +10,13 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A restart with an edited file must give the same result as a reload followed by a restart. So a starting node compares the limits of its previous
-// run with the active ones, and sets aside what a reload would have set aside or adapted. FinishStart, which knows the customers' plans, does the rest.
-// Only the refill during the downtime differs; see RefillDowntime.
+// A restart with an edited file must give the same result as a reload followed by a restart. So a
+// starting node compares the limits of its previous run with the active ones, and sets aside what a
+// reload would have set aside or adapted. FinishStart, which knows the customers' plans, does the
+// rest. Only the refill during the downtime differs; see RefillDowntime.
 
-// previousRun returns the edit from the limits of the previous run to h. If they are equal, it returns the last edit of that run.
-// It returns nil if that is unknown or the node has caught up.
+// previousRun returns the edit from the limits of the previous run to h. If they are equal, it
+// returns the last edit of that run. It returns nil if that is unknown or the node has caught up.
 func (s *Store) previousRun(h *holders) *edit {
 	if s.CaughtUp() || s.cfg.Previous == nil {
 		return nil
@@ -46,14 +47,15 @@ func (s *Store) previousRun(h *holders) *edit {
 	return e
 }
 
-// RestoreSteps is limit.RestoreSteps for the active limits, and for those of the previous run, whose short windows an edit may have removed.
+// RestoreSteps is limit.RestoreSteps for the active limits, and for those of the previous run,
+// whose short windows an edit may have removed.
 func (s *Store) RestoreSteps(saved json.RawMessage) {
 	s.steps.Store(&saved)
 	limit.RestoreSteps(s.InForce(), saved)
 }
 
-// noteEarlier remembers the newest set from a store or a peer that is older than the active limits. A node with a new disk has no record of its
-// previous run, and uses that set instead.
+// noteEarlier remembers the newest set from a store or a peer that is older than the active limits.
+// A node with a new disk has no record of its previous run, and uses that set instead.
 func (s *Store) noteEarlier(set *crdt.Set) {
 	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number &&
 		(known == nil || known.Edition.Number < set.Edition.Number) {
@@ -61,22 +63,24 @@ func (s *Store) noteEarlier(set *crdt.Set) {
 	}
 }
 
-// follows reports whether a stored batch was saved before the edit, under its old limits. The parameter is the version of the limits that the batch
-// records.
+// follows reports whether a stored batch was saved before the edit, under its old limits. The
+// parameter is the version of the limits that the batch records.
 func (e *edit) follows(batch crdt.Edition) bool {
 	savedAfter := e.appliedAs != 0 && batch.Number >= e.appliedAs
 	savedUnderOthers := e.isHearsay && batch != e.old.Set.Edition
 	return !savedAfter && !savedUnderOthers
 }
 
-// comesAfter reports whether this start makes the edit after a window of the former quota has ended, and keeps no usage of it; see reviewIfEnded.
+// comesAfter reports whether this start makes the edit after a window of the former quota has
+// ended, and keeps no usage of it; see reviewIfEnded.
 func (e *edit) comesAfter(was *Limit, gen uint32) bool {
 	isNew := e.appliedAs == 0 && !e.isHearsay
 	return isNew && isQuota(was) && was.Previous() == nil && was.Holding(gen) == nil
 }
 
-// sortStored finds where a bucket belongs that was not set aside when it was saved. It returns the active limit that holds the bucket, or nil and a record
-// for Store.applyFate. The last two parameters say when the bucket's batch was saved, and under which version of the limits.
+// sortStored finds where a bucket belongs that was not set aside when it was saved. It returns the
+// active limit that holds the bucket, or nil and a record for Store.applyFate. The last two
+// parameters say when the bucket's batch was saved, and under which version of the limits.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
 	if e != nil && !e.follows(of) {
@@ -132,8 +136,8 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 	return nil, r
 }
 
-// continuesUnchanged reports whether a bucket can be merged into its new limit unchanged, without being adapted or set aside. The last two parameters are
-// the old and the new limit.
+// continuesUnchanged reports whether a bucket can be merged into its new limit unchanged, without
+// being adapted or set aside. The last two parameters are the old and the new limit.
 func continuesUnchanged(r *record, was, to *Limit) bool {
 	if r.isQuota() {
 		return keptUntil(was) <= keptUntil(to)
@@ -142,8 +146,9 @@ func continuesUnchanged(r *record, was, to *Limit) bool {
 	return to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || hasNothingToAdapt)
 }
 
-// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits. That is the case if the node was restarted with an
-// edited config, in which no limit takes the bucket over.
+// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older
+// limits. That is the case if the node was restarted with an edited config, in which no limit takes
+// the bucket over.
 func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
 	e := s.previousRun(s.active.Load())
 	if e == nil {
@@ -153,8 +158,9 @@ func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
 	return was != nil && s.claimant(e.next, new(e.recordOf(was, keyOf(in), nil))) == nil
 }
 
-// Begin records that the node has caught up: it has the data of its peers and stores, and knows the cluster's clocks. The caller must call
-// FinishStart next. Begin reports whether so few buckets are set aside that FinishStart is quick.
+// Begin records that the node has caught up: it has the data of its peers and stores, and knows the
+// cluster's clocks. The caller must call FinishStart next. Begin reports whether so few buckets are
+// set aside that FinishStart is quick.
 func (s *Store) Begin() (quick bool) {
 	s.previousRun(s.active.Load())
 	s.reach.caughtUpAt.Store(s.cfg.Refill.Local.Load())
@@ -162,7 +168,8 @@ func (s *Store) Begin() (quick bool) {
 	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
 }
 
-// FinishStart decides again whether to drop, keep or revive each bucket that is set aside, now that the node knows all plans and resets.
+// FinishStart decides again whether to drop, keep or revive each bucket that is set aside, now that
+// the node knows all plans and resets.
 func (s *Store) FinishStart() {
 	s.editing.Lock()
 	defer s.editing.Unlock()
@@ -178,7 +185,8 @@ func (s *Store) FinishStart() {
 	}
 }
 
-// review drops, keeps or revives an inactive bucket in the table. If the time at which it was set aside is not recorded yet, it records that first.
+// review drops, keeps or revives an inactive bucket in the table. If the time at which it was set
+// aside is not recorded yet, it records that first.
 func (s *Store) review(b row) {
 	r := s.recordOf(b)
 	if r.since == 0 {

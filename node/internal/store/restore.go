@@ -11,9 +11,10 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Restore merges a batch of a backup, possibly from another cluster. The parameter made is when the batch was saved, and theirs is what the refill clocks
-// of that cluster would show now if they had kept running. This node does not adopt those values, because the jump would refill every bucket here.
-// Instead, it converts the times in each bucket to this cluster's clocks.
+// Restore merges a batch of a backup, possibly from another cluster. The parameter made is when the
+// batch was saved, and theirs is what the refill clocks of that cluster would show now if they had
+// kept running. This node does not adopt those values, because the jump would refill every bucket
+// here. Instead, it converts the times in each bucket to this cluster's clocks.
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
@@ -67,13 +68,15 @@ func (s *Store) erasureOf(l *Limit, in *crdt.Entry) ledger.Erasure {
 	return s.ownersErasure(l.Erasure(keyOf(in)), &in.Bucket)
 }
 
-// convert moves a bucket to this cluster's refill clock. It returns false if the bucket has expired or was erased.
+// convert moves a bucket to this cluster's refill clock. It returns false if the bucket has expired
+// or was erased.
 func (r *restoring) convert(l *Limit, in *crdt.Entry) bool {
 	then, now := r.theirs[in.Policy], r.ours[in.Policy]
 	if l != nil {
 		now = r.ours[l.Policy]
-		// Strict limits have a clock of their own, whose value at the time of the backup is the bucket's Mark. A quota that records an erasure is
-		// converted by the ordinary refill clock instead, because the erasure itself is converted that way.
+		// Strict limits have a clock of their own, whose value at the time of the backup is the
+		// bucket's Mark. A quota that records an erasure is converted by the ordinary refill clock
+		// instead, because the erasure itself is converted that way.
 		if l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
 			then = in.Bucket.Mark + crdt.Instant(max(0, r.store.now().Sub(r.made)))
 			now = l.Reading()
@@ -117,8 +120,8 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 	r.store.receive(aside, fromStore)
 }
 
-// otherLineage returns the counter.Lineage that the limit of an active lockout has in the backup, if an edit from there to this cluster's limit would
-// set the lockout aside. Otherwise it returns 0.
+// otherLineage returns the counter.Lineage that the limit of an active lockout has in the backup,
+// if an edit from there to this cluster's limit would set the lockout aside. Otherwise it returns 0.
 func (r *restoring) otherLineage(in *crdt.Entry) uint32 {
 	owner := r.store.active.Load().owners[in.Limit]
 	if owner == nil || r.loader.Set == nil || hasNote(in) {
@@ -134,7 +137,8 @@ func (r *restoring) otherLineage(in *crdt.Entry) uint32 {
 	return counter.Lineage(was)
 }
 
-// holds reports whether a bucket counts in l, which may be nil. One that an edit has set aside does so only if that edit has been reverted.
+// holds reports whether a bucket counts in l, which may be nil. One that an edit has set aside does
+// so only if that edit has been reverted.
 func (r *restoring) holds(l *Limit, in *crdt.Entry) bool {
 	if l == nil || !hasNote(in) {
 		return l != nil
@@ -154,18 +158,22 @@ func (r *restoring) reconcileAside(in *crdt.Entry, owed crdt.Owed) {
 	}
 }
 
-// missedErasure reports whether a strict bucket in a backup was last used before an erasure that the backup's node had not received. The strict clock runs
-// at real time, and showed b.Mark when the backup was made, so the last use was b.Mark-b.Touched before that.
+// missedErasure reports whether a strict bucket in a backup was last used before an erasure that
+// the backup's node had not received. The strict clock runs at real time, and showed b.Mark when
+// the backup was made, so the last use was b.Mark-b.Touched before that.
 func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
 	return e.At > 0 && b.ErasedBefore() == 0 && made.Add(-time.Duration(b.Mark-b.Touched)).Before(e.At.Time())
 }
 
-// A restored erasure that is older than this cluster's refill clock gets a clock value below beforeOurClock. See plan.Records.Restore.
+// A restored erasure that is older than this cluster's refill clock gets a clock value below
+// beforeOurClock. See plan.Records.Restore.
 const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
-// reconcileErasure reports whether a bucket may be restored although its customer was erased before the backup was made. The backup's node may have
-// missed the erasure, and then the bucket holds usage that should be gone. The bucket's converted times are only estimates, so if it is known to be from
-// after the erasure, they are raised to the time of the erasure. The parameter noted is the bucket's ErasedBefore in the backup. l may be nil.
+// reconcileErasure reports whether a bucket may be restored although its customer was erased before
+// the backup was made. The backup's node may have missed the erasure, and then the bucket holds
+// usage that should be gone. The bucket's converted times are only estimates, so if it is known to
+// be from after the erasure, they are raised to the time of the erasure. The parameter noted is the
+// bucket's ErasedBefore in the backup. l may be nil.
 func (s *Store) reconcileErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b := &in.Bucket
@@ -191,8 +199,9 @@ func (s *Store) reconcileErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) b
 	return true
 }
 
-// reconcile rewrites a bucket from a backup so that it can be merged with the live bucket, whose slots may have developed independently. The result only
-// adds to the live bucket, so takes that happen before the merge still count.
+// reconcile rewrites a bucket from a backup so that it can be merged with the live bucket, whose
+// slots may have developed independently. The result only adds to the live bucket, so takes that
+// happen before the merge still count.
 func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Owed) {
 	backup, b := &in.Bucket, c.store.Open(l.For(keyOf(in)), keyOf(in), Find)
 	defer b.Close()
@@ -224,9 +233,10 @@ func (c *Collection) restoreQuota(live *crdt.Bucket, in *crdt.Entry, made time.T
 	in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
 }
 
-// restoredTokens is like crdt.Bucket.Restored, for a token bucket. If each copy has takes that the other lacks, a plain merge would count all takes but
-// only one copy's refill, and so overstate the usage. Instead, the result adds only the backup's takes that have not been refilled yet, and only up to the
-// capacity.
+// restoredTokens is like crdt.Bucket.Restored, for a token bucket. If each copy has takes that the
+// other lacks, a plain merge would count all takes but only one copy's refill, and so overstate the
+// usage. Instead, the result adds only the backup's takes that have not been refilled yet, and only
+// up to the capacity.
 func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
 	live.CopyCells(backup) // a sliding window counts by the time of day, so its counts can always be merged
 	if backup.Gen < live.Gen {
@@ -253,8 +263,9 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket
 	return next
 }
 
-// catchUp refills a bucket from a backup up to a reading of the backup's clock, and reports whether it is still needed. That has to precede the
-// change of clocks: this cluster may be younger than the backup, and its readings cannot express earlier times.
+// catchUp refills a bucket from a backup up to a reading of the backup's clock, and reports whether
+// it is still needed. That has to precede the change of clocks: this cluster may be younger than
+// the backup, and its readings cannot express earlier times.
 func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 	if l.Window != crdt.NoWindow || l.Stale(&in.Bucket) {
 		return true // a quota does not refill, and Collection.load checks whether its window has ended

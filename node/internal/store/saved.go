@@ -18,8 +18,9 @@ const (
 	maxSavedSet = 32 << 10 // the largest set of limits, in bytes, that each batch includes; see noteEarlier
 	packAtOnce  = 16       // how many segments one walk over the table packs; each needs memory for a batch
 
-	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few processors, requests wait while it works.
-	// An urgent snapshot and the one at shutdown do not sleep.
+	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few
+	// processors, requests wait while it works. An urgent snapshot and the one at shutdown do not
+	// sleep.
 	workAtOnce = 150 * time.Microsecond
 )
 
@@ -40,7 +41,8 @@ type rowCopy struct {
 	records []*reservations.Reservation
 }
 
-// Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
+// Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot,
+// from before a credit, would be all that is known.
 func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	for some := range slices.Chunk(which, packAtOnce) {
 		sets := make([]uint64, len(some))
@@ -111,7 +113,8 @@ func (p *packing) add(k int, r *record, room int) {
 // walker is Store.walkStrides, or a walk over some of its buckets.
 type walker func(visit func(row), goOn func() bool)
 
-// run calls copyRow for the buckets of the walk that belong into a batch, packs the copies, and emits all batches.
+// run calls copyRow for the buckets of the walk that belong into a batch, packs the copies, and
+// emits all batches.
 func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error {
 	var wanted uint64
 	for k := range p.batches {
@@ -155,8 +158,8 @@ func (p *packing) addCopies() {
 	p.copies = p.copies[:0]
 }
 
-// addWithRecords adds a bucket, which may be nil, and its records to the batches of their segment. They share one value, unless the records alone
-// would fill half of it.
+// addWithRecords adds a bucket, which may be nil, and its records to the batches of their segment.
+// They share one value, unless the records alone would fill half of it.
 func (p *packing) addWithRecords(segment int, bucket *record, records []*reservations.Reservation) {
 	var batches [][]byte
 	room := 0
@@ -210,8 +213,9 @@ func (c *Collection) addCopy(b row, r record) *rowCopy {
 	return one
 }
 
-// copyRow copies a bucket, and returns false if it holds nothing that has to be saved. If an edit has shortened a quota's window, the bucket is copied a
-// second time, as set aside, because a revert needs its usage after the shorter window has ended.
+// copyRow copies a bucket, and returns false if it holds nothing that has to be saved. If an edit
+// has shortened a quota's window, the bucket is copied a second time, as set aside, because a
+// revert needs its usage after the shorter window has ended.
 func (c *Collection) copyRow(b row) bool {
 	before := len(c.copies)
 	s, l := c.store, c.store.holder(b)
@@ -237,7 +241,8 @@ func (c *Collection) copyRow(b row) bool {
 	return true
 }
 
-// storedMargin is how far the refill time (Mark) of a stored bucket may be ahead of the refill clock that was saved with it.
+// storedMargin is how far the refill time (Mark) of a stored bucket may be ahead of the refill
+// clock that was saved with it.
 const storedMargin = crdt.Instant(time.Hour)
 
 // Load merges a batch that Save made.
@@ -285,8 +290,8 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 	return fmt.Errorf("limiter: %w", err)
 }
 
-// load merges one bucket of the batch that c.loader has open. The parameter made is when the batch was saved. It returns false if the table
-// is known to have learned nothing.
+// load merges one bucket of the batch that c.loader has open. The parameter made is when the batch
+// was saved. It returns false if the table is known to have learned nothing.
 func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (learnt bool) {
 	s := c.store
 	s.noteEarlier(c.loader.Set)
@@ -321,7 +326,8 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (
 	return learnt
 }
 
-// recount moves usage from a raw key, which the first release stored as the caller wrote it, to the normalized key.
+// recount moves usage from a raw key, which the first release stored as the caller wrote it, to the
+// normalized key.
 func recount(l *Limit, in *crdt.Entry) {
 	old := string(in.Key)
 	in.Key = []byte(l.Stored(old))

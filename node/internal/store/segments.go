@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// family is one of two sets of snapshot segments. Older releases reject a whole batch that has the cells of a sliding window, so such buckets
-// are saved under segment names of their own. A node that is rolled back still reads all the others.
+// family is one of two sets of snapshot segments. Older releases reject a whole batch that has the
+// cells of a sliding window, so such buckets are saved under segment names of their own. A node
+// that is rolled back still reads all the others.
 type family uint8
 
 const (
@@ -30,7 +31,8 @@ func SelectCells(c *Collection) { c.family = withCells }
 // segmentSets has a bit for each segment of each family.
 type segmentSets [families]uint64
 
-// add adds the snapshot segment of an entry. A free entry has segment 0, so the shift overflows and nothing is added.
+// add adds the snapshot segment of an entry. A free entry has segment 0, so the shift overflows and
+// nothing is added.
 func (s *segmentSets) add(e *entry) { s[familyOf(e)] |= 1 << (e.segment - 1) }
 
 // segmentSpan is how many hashes belong to one segment.
@@ -41,8 +43,9 @@ func segmentOf(name, key string) int {
 	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / segmentSpan)
 }
 
-// markUnsaved adds segments to those that the next snapshot saves. Code that removes a bucket from its shard's list of changes (shard.dirty) must call it
-// under the shard's lock. So an unsaved change is always either on that list or in Store.unsaved, and takes need not track segments.
+// markUnsaved adds segments to those that the next snapshot saves. Code that removes a bucket from
+// its shard's list of changes (shard.dirty) must call it under the shard's lock. So an unsaved
+// change is always either on that list or in Store.unsaved, and takes need not track segments.
 func (s *Store) markUnsaved(sets segmentSets) {
 	for f, set := range sets {
 		if set != 0 {
@@ -62,8 +65,9 @@ func (s *Store) resave(b row) {
 	s.markUnsaved(sets)
 }
 
-// resaveSegment makes the next snapshot write a segment whole, to remove a bucket from the stores. It covers both the ordinary segment and the one for sliding
-// windows, because either may have an older copy of the bucket.
+// resaveSegment makes the next snapshot write a segment whole, to remove a bucket from the stores.
+// It covers both the ordinary segment and the one for sliding windows, because either may have an
+// older copy of the bucket.
 func (s *Store) resaveSegment(segment int) { s.resaveSegments(1 << segment) }
 
 // resaveSegments is resaveSegment for a set of segments.
@@ -78,7 +82,8 @@ func (s *Store) resaveSegments(set uint64) {
 	s.markUnsaved(sets)
 }
 
-// Changed returns the segments that have changed since the last call, including those with changes that gossip has not drained yet.
+// Changed returns the segments that have changed since the last call, including those with changes
+// that gossip has not drained yet.
 func (c *Collection) Changed() uint64 {
 	var sets segmentSets
 	for i := range c.store.shards {

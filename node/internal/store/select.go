@@ -1,6 +1,7 @@
 package store
 
-// Select is like Keys for several limits, which are indexed by their series. It opens only their buckets, and visit must not change them.
+// Select is like Keys for several limits, which are indexed by their series. It opens only their
+// buckets, and visit must not change them.
 func (s *Store) Select(limits map[uint32]*Limit, from uint32, visit func(*Handle) bool) (next uint32) {
 	var h Handle
 	return s.scan(from, Shards, func(b row) bool {

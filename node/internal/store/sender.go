@@ -6,12 +6,13 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// fewUses is how many more uses of the same size a bucket must have room for, or its change is urgent. It exceeds what three nodes can allow between
-// two rounds if requests are a millisecond apart.
+// fewUses is how many more uses of the same size a bucket must have room for, or its change is
+// urgent. It exceeds what three nodes can allow between two rounds if requests are a millisecond apart.
 const fewUses = 64
 
-// NoteUse is called after a local change has been marked for gossip. used is the amount that it has taken or returned, and left is the level without that
-// amount. If that is little, gossip is woken, so that the next request gets the right answer from any node in the region. NoteUse does not wait.
+// NoteUse is called after a local change has been marked for gossip. used is the amount that it has
+// taken or returned, and left is the level without that amount. If that is little, gossip is woken,
+// so that the next request gets the right answer from any node in the region. NoteUse does not wait.
 func (s *Store) NoteUse(used, left crdt.Milli) {
 	if used > 0 && left/fewUses < used && s.draft == nil {
 		s.wakeGossip()
@@ -31,7 +32,8 @@ type Sender struct {
 	store *Store
 	epoch time.Time // just before the first drain
 
-	// The times of the present Drain and of the oldest change of the present Pack, counted from epoch. 0 means that they are unknown.
+	// The times of the present Drain and of the oldest change of the present Pack, counted from
+	// epoch. 0 means that they are unknown.
 	drainedAt, since time.Duration
 	isFlush          bool // the present Drain is between two rounds
 }
@@ -52,7 +54,8 @@ func (s *Sender) BeginDrain(now time.Time, isRound bool) {
 	s.drainedAt, s.isFlush = now.Sub(s.epoch), !isRound
 }
 
-// BeginPack says that the peer of the next calls of Pack has all changes that were drained before since, unless that is zero.
+// BeginPack says that the peer of the next calls of Pack has all changes that were drained before
+// since, unless that is zero.
 func (s *Sender) BeginPack(since time.Time) {
 	s.since = 0
 	if !since.IsZero() && !s.epoch.IsZero() {

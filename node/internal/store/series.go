@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// window identifies the series of a stored or gossiped bucket, as far as the bucket records it. Top-ups are stored under the same two fields,
-// so they stay with the usage.
+// window identifies the series of a stored or gossiped bucket, as far as the bucket records it.
+// Top-ups are stored under the same two fields, so they stay with the usage.
 type window struct {
 	name  string // of the limit
 	first uint32 // the lowest Bucket.Gen of a quota's window, which encodes its start; 0 for token buckets and lockouts
@@ -19,7 +19,8 @@ type window struct {
 
 func (w window) isQuota() bool { return w.first != 0 }
 
-// windowOf returns the first generation of the window that a bucket belongs to, or 0 if it is not a quota's.
+// windowOf returns the first generation of the window that a bucket belongs to, or 0 if it is not a
+// quota's.
 func windowOf(b *crdt.Bucket) uint32 {
 	if !b.IsQuota() {
 		return 0
@@ -32,15 +33,17 @@ type seriesKey struct {
 	window
 	clock crdt.Policy // the refill clock of token buckets and lockouts
 
-	// variant separates series with the same window and clock. For a quota, it is the second in which the window starts. For lockouts, it is the
-	// counter.Lineage of their limit.
+	// variant separates series with the same window and clock. For a quota, it is the second in
+	// which the window starts. For lockouts, it is the counter.Lineage of their limit.
 	variant uint32
 
-	// parked marks a series that is never active. It holds buckets that are set aside while the series with the otherwise equal key is active.
+	// parked marks a series that is never active. It holds buckets that are set aside while the
+	// series with the otherwise equal key is active.
 	parked bool
 }
 
-// seriesKeyOf returns the series of a limit. If l is the hidden limit that holds another limit's lockouts, owner is that other limit.
+// seriesKeyOf returns the series of a limit. If l is the hidden limit that holds another limit's
+// lockouts, owner is that other limit.
 func seriesKeyOf(l, owner *Limit) seriesKey {
 	id := counter.Of(&l.Definition, l.Start())
 	key := seriesKey{window: window{l.Name, id.Window}, clock: id.Clock, variant: uint32(id.Second)}
@@ -95,8 +98,9 @@ func (s *Store) seriesOf(l, owner *Limit) (uint32, *limit.Counts) {
 	return in.id, in.counts
 }
 
-// get returns a copy of a series. A delayed request can still create a bucket in a series that has been released. For such an ID, get returns an
-// empty series, so the bucket is treated as that of an ended window.
+// get returns a copy of a series. A delayed request can still create a bucket in a series that has
+// been released. For such an ID, get returns an empty series, so the bucket is treated as that of
+// an ended window.
 func (c *catalog) get(id uint32) series {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,7 +117,8 @@ func (c *catalog) has(w window, match func(*series) bool) bool {
 	return slices.ContainsFunc(c.byWindow[w], match)
 }
 
-// releaseSeries forgets the series that are empty, and have been inactive for a minute. It returns the newest ID.
+// releaseSeries forgets the series that are empty, and have been inactive for a minute. It returns
+// the newest ID.
 func (s *Store) releaseSeries() uint32 {
 	c, now := &s.catalog, s.cfg.Refill.Local.Load()
 	c.mu.Lock()
@@ -175,7 +180,8 @@ func (s *Store) holder(b row) *Limit {
 	return s.active.Load().bySeries[b.series]
 }
 
-// publish activates limits. It invalidates the customer data that buckets have cached, because plans, key names and windows may have changed.
+// publish activates limits. It invalidates the customer data that buckets have cached, because
+// plans, key names and windows may have changed.
 func (s *Store) publish(h *holders) {
 	s.active.Store(h)
 	s.force.Store(h.InForce)
@@ -189,8 +195,8 @@ func (s *Store) KeepsWindow(name string, first uint32) bool {
 	return s.catalog.has(window{name, first}, func(in *series) bool { return s.active.Load().bySeries[in.id] != nil || s.isRecent(&in.note) })
 }
 
-// LimitsWithBuckets returns the names of the limits that have buckets, active or set aside. The result is not complete if buckets may have
-// been dropped for lack of room to set them aside.
+// LimitsWithBuckets returns the names of the limits that have buckets, active or set aside. The
+// result is not complete if buckets may have been dropped for lack of room to set them aside.
 func (s *Store) LimitsWithBuckets() (names map[string]bool, complete bool) {
 	s.catalog.mu.Lock()
 	defer s.catalog.mu.Unlock()

@@ -5,11 +5,13 @@ import (
 	"slices"
 )
 
-// releasedChunk replaces the chunks that have no bucket, so that old IDs still lead to a free entry. Nothing writes to it.
+// releasedChunk replaces the chunks that have no bucket, so that old IDs still lead to a free
+// entry. Nothing writes to it.
 var releasedChunk [chunkSize]entry
 
-// shrink gives the memory of removed buckets back, so that other tables can use it. Entries cannot move, because gossip, snapshots and cursors refer to
-// their positions. So it releases only whole chunks.
+// shrink gives the memory of removed buckets back, so that other tables can use it. Entries cannot
+// move, because gossip, snapshots and cursors refer to their positions. So it releases only whole
+// chunks.
 func (s *shard) shrink() {
 	s.mu.LockToLook()
 	defer s.mu.Unlock()
@@ -45,7 +47,8 @@ func isUnused(chunk *[chunkSize]entry) bool {
 	return true
 }
 
-// spare returns the number of free entries that still take memory, beyond the two chunks that every shard in use has. Caller holds the lock.
+// spare returns the number of free entries that still take memory, beyond the two chunks that every
+// shard in use has. Caller holds the lock.
 func (s *shard) spare() int {
 	n := len(s.free) - 2*chunkSize
 	for _, chunk := range s.chunks {

@@ -6,8 +6,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// SlidingWaits returns how long it takes until a key's sliding window has room for an amount, and until it is empty.
-// It changes nothing, so the shard's last denial stays valid.
+// SlidingWaits returns how long it takes until a key's sliding window has room for an amount, and
+// until it is empty. It changes nothing, so the shard's last denial stays valid.
 func (s *Store) SlidingWaits(l *Limit, key string, amount crdt.Milli) (fits, empty time.Duration) {
 	hash, r := s.hash(key), l.Reading()
 	sh := s.shard(hash)

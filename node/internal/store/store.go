@@ -1,8 +1,10 @@
-// Package store holds all buckets of a node. A bucket belongs to a series: one limit in one window, or on one refill clock. A config edit or a new window
-// only changes which series are active. The buckets of an inactive series are set aside: kept for a while, in case the edit is reverted.
+// Package store holds all buckets of a node. A bucket belongs to a series: one limit in one window,
+// or on one refill clock. A config edit or a new window only changes which series are active. The
+// buckets of an inactive series are set aside: kept for a while, in case the edit is reverted.
 //
-// Other packages access a bucket between Open and Close, or through Each, TryTake and OpenAll. Open applies erasures and expired overrides, and looks up
-// the customer's capacity and rate. Close checks whether the bucket has changed, and if so marks it for gossip and the next snapshot.
+// Other packages access a bucket between Open and Close, or through Each, TryTake and OpenAll. Open
+// applies erasures and expired overrides, and looks up the customer's capacity and rate. Close
+// checks whether the bucket has changed, and if so marks it for gossip and the next snapshot.
 package store
 
 import (
@@ -92,7 +94,8 @@ func New(cfg Config) *Store {
 // InForce returns the active limits.
 func (s *Store) InForce() *limit.InForce { return s.force.Load() }
 
-// CaughtUp reports whether the node has received the data of its peers and stores after its start, which Begin records.
+// CaughtUp reports whether the node has received the data of its peers and stores after its start,
+// which Begin records.
 func (s *Store) CaughtUp() bool { return s.caughtUp.Load() }
 
 func (s *Store) now() time.Time { return s.cfg.Time.Now() }

@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/node/internal/support/steady"
 )
 
-// isStrict reports whether the leader of strict limits needs a bucket. If withAside is true, that includes the buckets of strict quotas that an edit has
-// set aside, because without them a revert would let the same tokens be spent again.
+// isStrict reports whether the leader of strict limits needs a bucket. If withAside is true, that
+// includes the buckets of strict quotas that an edit has set aside, because without them a revert
+// would let the same tokens be spent again.
 func (s *Store) isStrict(b row, withAside bool) bool {
 	if l := s.holder(b); l != nil {
 		return l.Strict && !l.Stale(&b.Bucket)
@@ -19,8 +20,9 @@ func (s *Store) isStrict(b row, withAside bool) bool {
 	return withAside && s.isReplicated(&r) && (l == nil || l.Strict)
 }
 
-// PackStrict divides the table into the given number of parts, and returns a batch of at most size bytes with the strict buckets of one part. It starts at
-// cursor. The result next is the cursor for the rest of the part, or 0 at its end.
+// PackStrict divides the table into the given number of parts, and returns a batch of at most size
+// bytes with the strict buckets of one part. It starts at cursor. The result next is the cursor for
+// the rest of the part, or 0 at its end.
 func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	c, withAside := Collection{store: s}, s.allKnow(peerapi.AsideBucketsSince)
 	c.packer.Reset(s.InForce().Set.Edition)
@@ -30,8 +32,8 @@ func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []by
 	return c.packer.Take(nil), next
 }
 
-// StrictSums hashes the name and the state of each strict bucket. Unlike Sums, it includes recent changes and all that a merge could add, so a
-// copy with the same hashes need not be merged.
+// StrictSums hashes the name and the state of each strict bucket. Unlike Sums, it includes recent
+// changes and all that a merge could add, so a copy with the same hashes need not be merged.
 func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
 	withAside := c.store.allKnow(peerapi.AsideBucketsSince)
 	c.store.walk(false, func(b row) {
@@ -47,20 +49,23 @@ func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
 	})
 }
 
-// followMark advances this node's clock of strict limits to the time up to which a received bucket was refilled. Otherwise that bucket would not refill
-// until the clock had caught up.
+// followMark advances this node's clock of strict limits to the time up to which a received bucket
+// was refilled. Otherwise that bucket would not refill until the clock had caught up.
 func (s *Store) followMark(l *Limit, mark crdt.Instant) {
 	if l.Strict && l.Window == crdt.NoWindow {
 		s.cfg.Refill.SetSteady(mark - 2*crdt.Instant(l.Quota().Length())) // a window shorter than a minute rounds that time up
 	}
 }
 
-// isEstimate reports whether l's clock is only this node's estimate. A saved bucket must not have its readings, which other nodes would follow.
+// isEstimate reports whether l's clock is only this node's estimate. A saved bucket must not have
+// its readings, which other nodes would follow.
 func (s *Store) isEstimate(l *Limit) bool { return l.Strict && !steady.Of(s.cfg.Refill).IsRunning() }
 
-// refillTo returns the clock value up to which two copies are refilled before a merge. The parameter mine is the local copy or nil, and mark is the Mark
-// of the other. For an ordinary limit, the result is the parameter at. A strict token bucket is refilled only to the later of the two Marks, because this
-// node's clock may be ahead of the leader's, and only the leader may add tokens.
+// refillTo returns the clock value up to which two copies are refilled before a merge. The
+// parameter mine is the local copy or nil, and mark is the Mark of the other. For an ordinary
+// limit, the result is the parameter at. A strict token bucket is refilled only to the later of the
+// two Marks, because this node's clock may be ahead of the leader's, and only the leader may add
+// tokens.
 func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 	switch {
 	case !l.Strict || l.Window != crdt.NoWindow:

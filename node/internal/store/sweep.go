@@ -34,11 +34,12 @@ type sweep struct {
 	coordinates bool // this node is the leader of strict limits
 }
 
-// Sweep visits the buckets of one shard. It evicts those that have expired or lapsed, reduces debts that are too large, and compacts buckets with
-// too many slots of ended processes.
+// Sweep visits the buckets of one shard. It evicts those that have expired or lapsed, reduces debts
+// that are too large, and compacts buckets with too many slots of ended processes.
 //
-// While a member is unreachable, no active bucket expires, because that member may have taken from it. The buckets of the windows that were current when
-// it went missing are kept too, because this node's time of day may be wrong, and those windows may not have ended.
+// While a member is unreachable, no active bucket expires, because that member may have taken from
+// it. The buckets of the windows that were current when it went missing are kept too, because this
+// node's time of day may be wrong, and those windows may not have ended.
 func (s *Store) Sweep(i int, coordinates bool) {
 	if !s.CaughtUp() || !s.editing.TryLock() {
 		return // plans or limits are still changing
@@ -105,10 +106,13 @@ func (s *Store) isQuiet(b row, r crdt.Instant) bool {
 	return b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(s.cfg.Quiet)
 }
 
-// awaitsPeers reports whether an expired token bucket has to stay for one more sweep, after its refill has been recorded.
+// awaitsPeers reports whether an expired token bucket has to stay for one more sweep, after its
+// refill has been recorded.
 //
-// A bucket is refilled when it is used, at the rate that applies then. So the node that lowers a customer's rate first refills the bucket, and sends it to
-// its peers. It cannot do that once it has evicted the bucket, so by then each peer must have swept its own copy, and recorded that it is full.
+// A bucket is refilled when it is used, at the rate that applies then. So the node that lowers a
+// customer's rate first refills the bucket, and sends it to its peers. It cannot do that once it
+// has evicted the bucket, so by then each peer must have swept its own copy, and recorded that it
+// is full.
 func (w *sweep) awaitsPeers(b row, l *Limit) bool {
 	return len(w.view.Members) > 1 && l.Window == crdt.NoWindow && !isLocks(l) && !l.Expired(&b.Bucket, b.Mark)
 }
@@ -121,7 +125,8 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 			b.touch(dirtyBucket)
 		}
 	}
-	// A sliding window is too large to send whole after each pause, and its cells are equal on all nodes without that.
+	// A sliding window is too large to send whole after each pause, and its cells are equal on all
+	// nodes without that.
 	mayDiffer := len(b.Slots()) > fewSlots && l.Sliding == 0
 	if mayDiffer && w.cameToRest(r-b.Touched) && owner(w.cfg.Refill.State.Load().Expected(w.view), b.key()) == w.cfg.Node {
 		b.touch(dirtyBucket)
@@ -134,20 +139,25 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 	}
 }
 
-// cameToRest reports whether this is the first sweep after the takes from a bucket have stopped. During the takes, nodes have sent only single slots. So
-// one node (see the function owner) now sends the whole bucket once, to make all copies equal.
+// cameToRest reports whether this is the first sweep after the takes from a bucket have stopped.
+// During the takes, nodes have sent only single slots. So one node (see the function owner) now
+// sends the whole bucket once, to make all copies equal.
 func (s *Store) cameToRest(untouched crdt.Instant) bool {
 	since := untouched - crdt.Instant(s.cfg.Quiet)
 	return since >= 0 && since <= crdt.Instant((Shards+1)*SweepEvery)
 }
 
-// checkDebtsFor is for how long after it has caught up a node checks its debts. That covers several sweeps, because peers may get its limits late.
+// checkDebtsFor is for how long after it has caught up a node checks its debts. That covers several
+// sweeps, because peers may get its limits late.
 const checkDebtsFor = int64(time.Minute)
 
-// checksDebts reports whether token buckets that are in debt are sent to peers. A starting node accepts buckets from peers with older limits. If its own
-// have a lower capacity, those peers then forgive the excess, but do not send the result. They do reply to a copy that lacks it; see Store.echo.
+// checksDebts reports whether token buckets that are in debt are sent to peers. A starting node
+// accepts buckets from peers with older limits. If its own have a lower capacity, those peers then
+// forgive the excess, but do not send the result. They do reply to a copy that lacks it; see
+// Store.echo.
 //
-// The peers cannot send all that they adapt instead: a node that has yet to apply the edit would adapt such a bucket again, and forgive its debt too.
+// The peers cannot send all that they adapt instead: a node that has yet to apply the edit would
+// adapt such a bucket again, and forgive its debt too.
 func (s *Store) checksDebts() bool {
 	return s.cfg.Refill.Local.Load()-s.reach.caughtUpAt.Load() <= checkDebtsFor
 }
@@ -157,9 +167,10 @@ const forgiveFor = int64(time.Minute)
 
 // maxUsedNow returns the usage above which Sweep forgives the debt of a token bucket.
 //
-// Under on_partition: open, each side of a partition refills in full. When the sides meet, a busy key owes all that the other sides took, and
-// would be denied for as long as the partition lasted. So for a while, its debt is capped at one capacity and one lease of refill for each other
-// member. That also forgives debts from charges, which cannot be told apart.
+// Under on_partition: open, each side of a partition refills in full. When the sides meet, a busy
+// key owes all that the other sides took, and would be denied for as long as the partition lasted.
+// So for a while, its debt is capped at one capacity and one lease of refill for each other member.
+// That also forgives debts from charges, which cannot be told apart.
 func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
 	now := s.cfg.Refill.Local.Load()
 	allSince := s.reach.allSince.Load()
@@ -175,8 +186,9 @@ func (s *Store) maxUsedNow(l *Limit) crdt.Milli {
 	return min(l.MostUsed(), l.Capacity+others*(l.Capacity+l.Rate.Fill(0, crdt.Instant(s.cfg.Lease))))
 }
 
-// NoteReach records since when this node has been restored and synced, and has reached every member. A member that is unreachable for a
-// lease counts as a partition. A start or a shorter gap leaves no debt that maxUsedNow would have to forgive.
+// NoteReach records since when this node has been restored and synced, and has reached every
+// member. A member that is unreachable for a lease counts as a partition. A start or a shorter gap
+// leaves no debt that maxUsedNow would have to forgive.
 func (s *Store) NoteReach(v *gossip.View, a *refill.Authority, restored bool) {
 	now, started := max(1, s.cfg.Refill.Local.Load()), v.Phase == gossip.Synced && restored
 	if started && a.Reachable > 0 && a.ReachesAll(v) {
@@ -190,7 +202,8 @@ func (s *Store) NoteReach(v *gossip.View, a *refill.Authority, restored bool) {
 	}
 }
 
-// ReachedAllFor returns for how long this node has had all stored data and has reached every member, or 0 if it does not now.
+// ReachedAllFor returns for how long this node has had all stored data and has reached every
+// member, or 0 if it does not now.
 func (s *Store) ReachedAllFor() time.Duration {
 	since := s.reach.allSince.Load()
 	if since == 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// A flood makes a node evict a bucket repeatedly, while its peer keeps it. The node opens another slot each time. Its earlier slots count as dead,
-// although it is still running.
+// A flood makes a node evict a bucket repeatedly, while its peer keeps it. The node opens another
+// slot each time. Its earlier slots count as dead, although it is still running.
 func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	flooded, peer := quietNode(t, 100, "10", 1000), quietNode(t, 100, "10", 1000)
 	flooded.store.SetCaughtUp(true)
@@ -44,8 +44,8 @@ func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	theNextWaits(t, flooded, v, e)
 }
 
-// Compacting a bucket discards the takes that the node has not received. So a node compacts only after it has caught up, and has reached every member for
-// the last two gossip leases.
+// Compacting a bucket discards the takes that the node has not received. So a node compacts only
+// after it has caught up, and has reached every member for the last two gossip leases.
 func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	t.Helper()
 	all, lease := &refill.Authority{Reachable: 1}, int64(n.cfg.Lease)
@@ -78,7 +78,8 @@ func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	}
 }
 
-// A node may need a new slot serial after an eviction. Serials have only 32 bits for the life of a process, so a flood of keys must not use them up.
+// A node may need a new slot serial after an eviction. Serials have only 32 bits for the life of a
+// process, so a flood of keys must not use them up.
 func TestAFloodDoesNotUseUpTheSerials(t *testing.T) {
 	n := quietNode(t, 100, "1000000", 256)
 	const strangers = 100_000
@@ -93,7 +94,8 @@ func TestAFloodDoesNotUseUpTheSerials(t *testing.T) {
 	}
 }
 
-// When a limit is near max_buckets, the sweep evicts its unused buckets in all shards, so the next new key gets a bucket of its own.
+// When a limit is near max_buckets, the sweep evicts its unused buckets in all shards, so the next
+// new key gets a bucket of its own.
 func TestTheSweepMakesRoom(t *testing.T) {
 	n := quietNode(t, 100, "10", 100)
 	for i := range 100 {
@@ -112,7 +114,8 @@ func TestTheSweepMakesRoom(t *testing.T) {
 	}
 }
 
-// During an upgrade, nodes of the first release and newer ones must choose the same node to compact a bucket.
+// During an upgrade, nodes of the first release and newer ones must choose the same node to compact
+// a bucket.
 func TestTheOwnerIsThatOfTheFirstRelease(t *testing.T) {
 	v, owners := &gossip.View{Members: []gossip.Member{{Node: "ap-1"}, {Node: "eu-1"}, {Node: "us-1"}}}, ""
 	for _, key := range []string{"alice", "bob", "kim", "203.0.113.7", "tenant-7", "a", "b", "c"} {

@@ -23,15 +23,16 @@ const (
 	evictWalk = 512            // how many entries evictOne may read to find them, because a shard also holds other limits' buckets
 )
 
-// The table is a hash table in 64 shards. An entry's position in its shard (pos) is counted from 1. An ID has the shard's number in its
-// upper bits and the position in the lower ones. Positions are reused after an eviction. That is harmless, because an old ID then only makes gossip send
-// another bucket.
+// The table is a hash table in 64 shards. An entry's position in its shard (pos) is counted from 1.
+// An ID has the shard's number in its upper bits and the position in the lower ones. Positions are
+// reused after an eviction. That is harmless, because an old ID then only makes gossip send another
+// bucket.
 //
-// A shard's index uses open addressing, and its entries lie in chunks that never move. A bucket with a 16-byte key and one writer takes about
-// 160 bytes.
+// A shard's index uses open addressing, and its entries lie in chunks that never move. A bucket
+// with a 16-byte key and one writer takes about 160 bytes.
 
-// A shard fills four cache lines. A take from an existing bucket needs only the first. It also needs the second if it is the bucket's first change
-// since the last gossip round.
+// A shard fills four cache lines. A take from an existing bucket needs only the first. It also
+// needs the second if it is the bucket's first change since the last gossip round.
 type shard struct {
 	mu     refusal.Lock // guards all fields except refused and needsDrain; never held across I/O or a channel
 	recent recent
@@ -57,7 +58,8 @@ type shard struct {
 	_       [16]byte
 }
 
-// An entry has 128 bytes. A denied take reads only the first 64. The key is not a string field, whose length would take 8 bytes instead of 1.
+// An entry has 128 bytes. A denied take reads only the first 64. The key is not a string field,
+// whose length would take 8 bytes instead of 1.
 type entry struct {
 	keyData *byte
 	series  uint32
@@ -90,7 +92,8 @@ func (e *entry) key() string { return unsafe.String(e.keyData, e.keyLen) }
 
 func (e *entry) live() bool { return e.segment != 0 }
 
-// row is an entry with its location. It is valid while the shard's lock is held. Its entry is nil if a lookup has found no bucket.
+// row is an entry with its location. It is valid while the shard's lock is held. Its entry is nil
+// if a lookup has found no bucket.
 type row struct {
 	*entry
 	shard *shard
@@ -117,8 +120,8 @@ func (b row) touch(what dirty) {
 	b.dirty = max(b.dirty, what)
 }
 
-// hash is seeded, so that an attacker cannot choose keys of one shard. It does not depend on the limit, so a request needs only one lock for all
-// limits with the same key.
+// hash is seeded, so that an attacker cannot choose keys of one shard. It does not depend on the
+// limit, so a request needs only one lock for all limits with the same key.
 func (s *Store) hash(key string) uint64 {
 	if s.fixed != 0 {
 		return crdt.Mix(s.fixed, crdt.HashKey("", key))
@@ -126,11 +129,13 @@ func (s *Store) hash(key string) uint64 {
 	return maphash.String(s.seed, key)
 }
 
-// FixHash makes the shard of each key depend only on a seed, so that a test can be replayed. Package maphash cannot do that, because it has a
-// secret for each process. The store must not have been used yet.
+// FixHash makes the shard of each key depend only on a seed, so that a test can be replayed.
+// Package maphash cannot do that, because it has a secret for each process. The store must not have
+// been used yet.
 func FixHash(s *Store, seed uint64) { s.fixed = seed | 1 }
 
-// tag returns the value that identifies a bucket in its shard's index. It uses the lower half of the hash, because the upper bits choose the shard.
+// tag returns the value that identifies a bucket in its shard's index. It uses the lower half of
+// the hash, because the upper bits choose the shard.
 func tag(hash uint64, series uint32) uint32 { return uint32(hash) ^ series*0x9e3779b9 }
 
 func (s *Store) shard(hash uint64) *shard { return &s.shards[shardNumber(hash)] }
@@ -160,7 +165,8 @@ func (s *shard) find(hash uint64, series uint32, key string) row {
 	}
 }
 
-// insert adds an entry whose key is not there. The row has no entry if the shard is full, at 4 million buckets.
+// insert adds an entry whose key is not there. The row has no entry if the shard is full, at 4
+// million buckets.
 func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 	var pos uint32
 	if n := len(s.free); n > 0 {
@@ -211,7 +217,8 @@ func (s *shard) resize(words int) {
 	}
 }
 
-// remove frees the entry at a position. The entry keeps its field dirty, because the position may still be in s.dirty, and must not be added twice.
+// remove frees the entry at a position. The entry keeps its field dirty, because the position may
+// still be in s.dirty, and must not be added twice.
 func (s *shard) remove(hash uint64, pos uint32) {
 	e := s.at(pos)
 	mask := uint32(len(s.index) - 1)
@@ -219,7 +226,8 @@ func (s *shard) remove(hash uint64, pos uint32) {
 	for uint32(s.index[i]) != pos {
 		i = (i + 1) & mask
 	}
-	// Close the gap in the index: move each later word of the probe sequence back, unless that would put it before its home position.
+	// Close the gap in the index: move each later word of the probe sequence back, unless that
+	// would put it before its home position.
 	for j := (i + 1) & mask; s.index[j] != 0; j = (j + 1) & mask {
 		home := uint32(s.index[j]>>32) & mask
 		if (j-home)&mask >= (j-i)&mask {
@@ -240,13 +248,16 @@ func (s *shard) remove(hash uint64, pos uint32) {
 	s.live--
 }
 
-// stride is how many entries a walk visits each time it locks a shard. They are so few that a waiting take spins instead of being put to sleep.
+// stride is how many entries a walk visits each time it locks a shard. They are so few that a
+// waiting take spins instead of being put to sleep.
 const stride = 64
 
-// walk calls f for every bucket, under its shard's lock. It moves to the next shard after each stride, so a waiting take gets the lock long before
-// the walk returns. It may miss buckets that are created or evicted meanwhile.
+// walk calls f for every bucket, under its shard's lock. It moves to the next shard after each
+// stride, so a waiting take gets the lock long before the walk returns. It may miss buckets that
+// are created or evicted meanwhile.
 //
-// A walk always holds one of the 64 locks, so one take in 64 has to wait. If the parameter rests is true, it sleeps half of the time.
+// A walk always holds one of the 64 locks, so one take in 64 has to wait. If the parameter rests is
+// true, it sleeps half of the time.
 func (s *Store) walk(rests bool, f func(b row)) {
 	began, strides := time.Now(), 0
 	s.walkStrides(f, func() bool {
@@ -272,7 +283,8 @@ func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 	}
 }
 
-// walk visits up to stride entries, starting at the given position. It reports whether more entries follow.
+// walk visits up to stride entries, starting at the given position. It reports whether more entries
+// follow.
 func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -284,8 +296,9 @@ func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 	return from+stride < s.next
 }
 
-// scan visits the buckets in the order of their IDs. It starts at the ID in the parameter from, and stops before the shard endShard. If visit returns
-// false, scan stops and returns that bucket's ID. Otherwise it returns 0.
+// scan visits the buckets in the order of their IDs. It starts at the ID in the parameter from, and
+// stops before the shard endShard. If visit returns false, scan stops and returns that bucket's ID.
+// Otherwise it returns 0.
 func (s *Store) scan(from, endShard uint32, visit func(b row) bool) (next uint32) {
 	for i, pos := from>>localBits, from&posMask; i < endShard && next == 0; i, pos = i+1, 0 {
 		for more := true; more && next == 0; pos += stride {
@@ -310,7 +323,8 @@ func (s *Store) lockRow(l *Limit, key string) row {
 	return s.lockShard(key).find(s.hash(key), l.Series, key)
 }
 
-// lock locks a set of shards, which has one bit for each. It always locks in ascending order, which rules out deadlocks.
+// lock locks a set of shards, which has one bit for each. It always locks in ascending order, which
+// rules out deadlocks.
 func (s *Store) lock(shards uint64) {
 	for ; shards != 0; shards &= shards - 1 {
 		s.shards[bits.TrailingZeros64(shards)].mu.Lock()

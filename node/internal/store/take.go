@@ -5,15 +5,16 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// rememberEvery is how many denials a shard counts for each one that it caches, because caching costs a third of a take. A client that keeps
-// retrying an empty bucket soon has its denial cached.
+// rememberEvery is how many denials a shard counts for each one that it caches, because caching
+// costs a third of a take. A client that keeps retrying an empty bucket soon has its denial cached.
 const rememberEvery = 32
 
-// TryTake takes from one bucket under its shard's lock, and counts the outcome. It returns the limit with the capacity and rate of the key's
-// customer, and the level that is left.
+// TryTake takes from one bucket under its shard's lock, and counts the outcome. It returns the
+// limit with the capacity and rate of the key's customer, and the level that is left.
 //
-// The outcome NoRoom means that nothing was taken or counted, and the caller has to use OpenAll instead. That is the case if there is no memory for the
-// bucket, if the amount exceeds the capacity of the customer's plan or override, and always in a draft.
+// The outcome NoRoom means that nothing was taken or counted, and the caller has to use OpenAll
+// instead. That is the case if there is no memory for the bucket, if the amount exceeds the
+// capacity of the customer's plan or override, and always in a draft.
 func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left crdt.Milli, o Outcome) {
 	if s.draft != nil { // the cached denial describes the table, not the draft
 		return l, 0, NoRoom
@@ -21,7 +22,8 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	r, hash := l.Reading(), s.hash(key)
 	sh := s.shard(hash)
 
-	// If the shard's cached denial is for this key, and neither the clock nor any bucket has changed since, repeat it without locking.
+	// If the shard's cached denial is for this key, and neither the clock nor any bucket has
+	// changed since, repeat it without locking.
 	if sh.refused.Is(hash) {
 		if left, known := sh.refused.Left(&sh.mu, l, hash, r); known && left+l.Early < want {
 			l.Repeated.Add(1)
@@ -64,7 +66,8 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	return own, left, o
 }
 
-// hasDefaultCustomer reports whether the customer data that the entry caches is up to date, and has no plan, override, top-up or block.
+// hasDefaultCustomer reports whether the customer data that the entry caches is up to date, and has
+// no plan, override, top-up or block.
 func (e *entry) hasDefaultCustomer(l *Limit) bool {
 	return e.customer.Asked == l.PlanChanges() && e.customer.Standing == limit.Customer{}.Standing
 }
@@ -72,7 +75,8 @@ func (e *entry) hasDefaultCustomer(l *Limit) bool {
 // hasTopUps reports whether the bucket's own slots hold top-ups, as those of older releases do.
 func (e *entry) hasTopUps(l *Limit) bool { return l.Window != crdt.NoWindow && e.ToppedUp() > 0 }
 
-// take takes from a bucket at reading r, or from its backup bucket if it is empty. It also returns what has to be sent to peers.
+// take takes from a bucket at reading r, or from its backup bucket if it is empty. It also returns
+// what has to be sent to peers.
 func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Milli, Outcome, dirty) {
 	if b.customer.Blocked {
 		return 0, Blocked, clean
@@ -118,7 +122,8 @@ type Draw struct {
 	before     crdt.BeforeTake
 }
 
-// OpenAll opens several buckets at once, and creates those that are missing. The caller must call CloseAll.
+// OpenAll opens several buckets at once, and creates those that are missing. The caller must call
+// CloseAll.
 func (s *Store) OpenAll(draws []Draw) {
 	for !s.tryOpenAll(draws) {
 		s.unlock(shardsOf(draws))
@@ -131,8 +136,9 @@ func (s *Store) OpenAll(draws []Draw) {
 	}
 }
 
-// tryOpenAll locks the shards of all draws, and finds or creates their buckets. It returns false if it has moved a draw to an overflow bucket,
-// whose shard may not be locked. The caller then unlocks, and tries again.
+// tryOpenAll locks the shards of all draws, and finds or creates their buckets. It returns false if
+// it has moved a draw to an overflow bucket, whose shard may not be locked. The caller then
+// unlocks, and tries again.
 func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 	for i := range draws {
 		if d := &draws[i]; i > 0 && d.Key == draws[i-1].Key {
@@ -214,7 +220,8 @@ func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli)
 	return left
 }
 
-// Undo reverts a draw that was allowed. No peer has seen the take, because the shard has been locked since.
+// Undo reverts a draw that was allowed. No peer has seen the take, because the shard has been
+// locked since.
 func (s *Store) Undo(d *Draw, want crdt.Milli) {
 	if d.Outcome == Backup {
 		s.addToBackup(d.row, d.Limit, want)

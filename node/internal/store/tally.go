@@ -44,7 +44,8 @@ func (s *shard) of(index int) *perLimit {
 	return &s.limits[index]
 }
 
-// recent buffers the counts of the limit that the shard has served last. It is in the cache line of the lock, so a take does not touch the tally.
+// recent buffers the counts of the limit that the shard has served last. It is in the cache line of
+// the lock, so a take does not touch the tally.
 type recent struct {
 	index           uint16
 	allowed, denied uint8
@@ -79,8 +80,9 @@ func (s *shard) flush(index int) {
 	s.recent = recent{index: uint16(index)}
 }
 
-// collectRepeated moves the denials that were served from a shard's cache, without a lock, into the tallies. They are counted in the limits of f, so this
-// has to happen before those limits are discarded.
+// collectRepeated moves the denials that were served from a shard's cache, without a lock, into the
+// tallies. They are counted in the limits of f, so this has to happen before those limits are
+// discarded.
 func (s *Store) collectRepeated(f *limit.InForce) {
 	first := &s.shards[0]
 	first.mu.Lock()
@@ -108,8 +110,8 @@ func (s *Store) Tallies(f *limit.InForce) (all []Tally, invalid, noMemory uint64
 	return all, s.invalid.Load(), s.noMemory.Load()
 }
 
-// Census records how much has been taken from each bucket, in 16 bytes each. The returned function reports the
-// millitokens that have been taken from a bucket since.
+// Census records how much has been taken from each bucket, in 16 bytes each. The returned function
+// reports the millitokens that have been taken from a bucket since.
 func (s *Store) Census() (since func(*Handle) int64) {
 	type count struct {
 		taken int64

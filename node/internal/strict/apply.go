@@ -37,7 +37,8 @@ func (w *waiter) tell(v verdict) {
 	}
 }
 
-// Apply merges a committed entry into this node's state, and then passes its results to the waiters of its batch, if there are any.
+// Apply merges a committed entry into this node's state, and then passes its results to the waiters
+// of its batch, if there are any.
 func (m machine) Apply(t group.Term, data []byte) error {
 	m.applied.enter(t)
 	if len(data) == 0 { // the first entry of each term is empty
@@ -64,8 +65,9 @@ func (m machine) Apply(t group.Term, data []byte) error {
 	return nil
 }
 
-// merge applies the writes and effects of an entry to this node's state. The leader that proposed the entry also gossips them, for the nodes that
-// have no log. So does a node that is still catching up after its start.
+// merge applies the writes and effects of an entry to this node's state. The leader that proposed
+// the entry also gossips them, for the nodes that have no log. So does a node that is still
+// catching up after its start.
 func (s *Service) merge(e *entry) error {
 	made := time.UnixMilli(e.madeMS)
 	spread := e.leader == s.Writer || !s.Limiter.CaughtUp()
@@ -91,7 +93,8 @@ func (s *Service) merge(e *entry) error {
 	return nil
 }
 
-// Skipped tells all waiters that the outcome of their batch is unknown, because their entries may be among those that Apply will not get.
+// Skipped tells all waiters that the outcome of their batch is unknown, because their entries may
+// be among those that Apply will not get.
 func (m machine) Skipped() {
 	a := &m.applied
 	a.mu.Lock()
@@ -112,8 +115,9 @@ func (m machine) Receive(_ uint64, msg []byte) {
 	}
 }
 
-// enter records the term of the entry that is being applied. When a new term begins, a batch of an earlier term that has no entry yet will never get
-// one, so it is refused. If the entry is from another log, the outcome of the batch is unknown.
+// enter records the term of the entry that is being applied. When a new term begins, a batch of an
+// earlier term that has no entry yet will never get one, so it is refused. If the entry is from
+// another log, the outcome of the batch is unknown.
 func (a *applied) enter(t group.Term) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,8 +145,8 @@ func (a *applied) finish(id batchID, v verdict) {
 	}
 }
 
-// watch registers a waiter for a batch. It must be called before the batch is sent, and be followed by unwatch. It returns nil if the batch's term
-// has ended.
+// watch registers a waiter for a batch. It must be called before the batch is sent, and be followed
+// by unwatch. It returns nil if the batch's term has ended.
 func (a *applied) watch(b *batch) *waiter {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -17,8 +17,9 @@ func hasFormerShares(asks []limiter.Ask) bool {
 	return slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Chain.Former != nil })
 }
 
-// packOrdinaryQuotas encodes this node's copies of the non-strict buckets of an operation with a spending chain. Without this node's latest takes,
-// the leader would spend the same tokens again. It returns nil if there is no chain, or if this node is the leader.
+// packOrdinaryQuotas encodes this node's copies of the non-strict buckets of an operation with a
+// spending chain. Without this node's latest takes, the leader would spend the same tokens again.
+// It returns nil if there is no chain, or if this node is the leader.
 func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	if !hasChain(asks) || s.Coordinates() {
 		return nil
@@ -27,9 +28,10 @@ func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
 }
 
-// appendChains encodes the spending chain's result for each ask: flags, the index of the quota that renews first, the capacity and the top-ups, and then
-// the spent tokens and the warning percentage of each of the four possible quotas. A list for the quotas that an edit has removed from a chain follows.
-// Each item has the index of its ask, the quota's name and the tokens spent from it.
+// appendChains encodes the spending chain's result for each ask: flags, the index of the quota that
+// renews first, the capacity and the top-ups, and then the spent tokens and the warning percentage
+// of each of the four possible quotas. A list for the quotas that an edit has removed from a chain
+// follows. Each item has the index of its ask, the quota's name and the tokens spent from it.
 func appendChains(w codec.Writer, asks []limiter.Ask) codec.Writer {
 	for i := range asks {
 		c := &asks[i].Chain

@@ -16,11 +16,12 @@ const (
 	resendAfter = 400 * time.Millisecond // wait for a verdict before sending again, because a stream that breaks drops its messages
 )
 
-// deliver fills a batch with the operations of requests, sends it to the leader, and stores the results in the requests. It gives up when the
-// deadline passes or no majority is reachable.
+// deliver fills a batch with the operations of requests, sends it to the leader, and stores the
+// results in the requests. It gives up when the deadline passes or no majority is reachable.
 //
-// The leader executes a batch at most once per term, so resending it in the same term is safe. In a later term, the whole batch is resent only if it
-// is known not to have been committed. Otherwise only its idempotent operations are.
+// The leader executes a batch at most once per term, so resending it in the same term is safe. In a
+// later term, the whole batch is resent only if it is known not to have been committed. Otherwise
+// only its idempotent operations are.
 func (s *Service) deliver(b *batch, requests []*request) {
 	ctx, cancel := context.WithDeadline(s.life, requests[0].at.Add(Deadline))
 	defer cancel()
@@ -57,9 +58,10 @@ func (s *Service) deliver(b *batch, requests []*request) {
 	}
 }
 
-// deliverInTerm resends a batch until it is committed, or until the leader of b.term can no longer be reached. It watches this node's log across all
-// attempts. When a leader dies, a follower first tries to reach it through another peer, which cannot know the outcome of the earlier attempts. Only the
-// follower's own log can then show that the batch was never committed.
+// deliverInTerm resends a batch until it is committed, or until the leader of b.term can no longer
+// be reached. It watches this node's log across all attempts. When a leader dies, a follower first
+// tries to reach it through another peer, which cannot know the outcome of the earlier attempts.
+// Only the follower's own log can then show that the batch was never committed.
 func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 	w := s.applied.watch(b)
 	if w == nil {
@@ -91,8 +93,9 @@ func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 	}
 }
 
-// resolveDoubt waits briefly for this node's log to show the outcome of a batch whose term has ended. The wait is needed because a peer can announce
-// the next term just before that term's first entry arrives.
+// resolveDoubt waits briefly for this node's log to show the outcome of a batch whose term has
+// ended. The wait is needed because a peer can announce the next term just before that term's first
+// entry arrives.
 func (s *Service) resolveDoubt(ctx context.Context, w *waiter) verdict {
 	if s.NonVoter || w.term.Log == 0 {
 		return verdict{outcome: unknown}
@@ -116,8 +119,8 @@ func awaitRetry(ctx, routeCtx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// repeatable returns the operations of requests, with an empty placeholder for each operation that could count twice. The leader skips the
-// placeholders, so those operations stay undecided.
+// repeatable returns the operations of requests, with an empty placeholder for each operation that
+// could count twice. The leader skips the placeholders, so those operations stay undecided.
 func repeatable(requests []*request) (operations [][]byte) {
 	for _, r := range requests {
 		if r.isIdempotent {
@@ -138,7 +141,8 @@ func handOut(v *verdict, requests []*request) {
 	}
 }
 
-// attempt sends a batch over the current route, and waits for the verdict. It refuses the batch if that route does not lead to the leader of b.term.
+// attempt sends a batch over the current route, and waits for the verdict. It refuses the batch if
+// that route does not lead to the leader of b.term.
 func (s *Service) attempt(ctx context.Context, b *batch) verdict {
 	route, _ := s.Route()
 	switch {
@@ -150,8 +154,9 @@ func (s *Service) attempt(ctx context.Context, b *batch) verdict {
 	return s.sendToLeader(ctx, b)
 }
 
-// sendToLeader passes a batch to the leader's loop, locally or over a stream, and waits until this node's log shows the outcome. The leader sends no
-// response, because the results arrive in the committed entry.
+// sendToLeader passes a batch to the leader's loop, locally or over a stream, and waits until this
+// node's log shows the outcome. The leader sends no response, because the results arrive in the
+// committed entry.
 func (s *Service) sendToLeader(ctx context.Context, b *batch) verdict {
 	w := s.applied.watch(b)
 	if w == nil {
@@ -184,8 +189,8 @@ func (s *Service) sendToLeader(ctx context.Context, b *batch) verdict {
 	}
 }
 
-// call sends a batch in a gossip call, and returns the verdict in the response. The recipient is a peer that applies the log, or a node of an older
-// release.
+// call sends a batch in a gossip call, and returns the verdict in the response. The recipient is a
+// peer that applies the log, or a node of an older release.
 func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict {
 	to, ok := s.member(route.To)
 	if !ok {
@@ -213,14 +218,15 @@ func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict
 		return verdict{outcome: unknown}
 	}
 	if v.outcome == committed {
-		// Merge the effects now, so that reads on this node show them. An error is harmless, because gossip delivers them too.
+		// Merge the effects now, so that reads on this node show them. An error is harmless,
+		// because gossip delivers them too.
 		_, _ = s.records().Merge(v.effects.Buckets, v.effects.Records)
 	}
 	return v
 }
 
-// awaitOtherPeer returns when ctx ends, or resendAfter after the route has moved away from peer. The delay gives a peer that is still alive time to
-// respond.
+// awaitOtherPeer returns when ctx ends, or resendAfter after the route has moved away from peer.
+// The delay gives a peer that is still alive time to respond.
 func (s *Service) awaitOtherPeer(ctx context.Context, peer uint64) {
 	var lastChance <-chan time.Time
 	for {
@@ -238,7 +244,8 @@ func (s *Service) awaitOtherPeer(ctx context.Context, peer uint64) {
 	}
 }
 
-// answerDecide handles the call of a node that does not apply the log. It passes the batch to the leader, and responds with the verdict.
+// answerDecide handles the call of a node that does not apply the log. It passes the batch to the
+// leader, and responds with the verdict.
 func (s *Service) answerDecide(request []byte) ([]byte, error) {
 	received, err := decodeBatch(bytes.Clone(request))
 	if err != nil {
@@ -259,9 +266,10 @@ func (s *Service) answerDecide(request []byte) ([]byte, error) {
 	return v.encode(&received), nil
 }
 
-// recall returns the verdict to send for a batch that this node has relayed. Gossip repeats a call whose response was lost. If the term has ended
-// meanwhile, the repeated call is refused, and the sender would resend a batch that was already committed. So recall remembers every other verdict for
-// Deadline, and returns it in place of a later refusal.
+// recall returns the verdict to send for a batch that this node has relayed. Gossip repeats a call
+// whose response was lost. If the term has ended meanwhile, the repeated call is refused, and the
+// sender would resend a batch that was already committed. So recall remembers every other verdict
+// for Deadline, and returns it in place of a later refusal.
 func (s *Service) recall(b *batch, latest verdict) verdict {
 	key := struct {
 		batchID

@@ -9,9 +9,10 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// A node caches a denial from the leader, and repeats it for one gossip round, so a flood against an empty bucket sends almost no messages. After
-// that round, one request asks the leader again. Identical requests wait for its result instead of asking too, as long as the bucket is not expected
-// to have refilled.
+// A node caches a denial from the leader, and repeats it for one gossip round, so a flood against
+// an empty bucket sends almost no messages. After that round, one request asks the leader again.
+// Identical requests wait for its result instead of asking too, as long as the bucket is not
+// expected to have refilled.
 
 // maxDenials is the maximum number of cached denials. When it is reached, the cache is cleared.
 const maxDenials = 10_000
@@ -33,14 +34,16 @@ type denial struct {
 	refreshed  chan struct{} // non-nil while a request is asking the leader again, and closed when that request ends
 }
 
-// limitsVersion changes with the config, and with every plan, block and top-up. A cached denial is valid only for the version that it was made with.
+// limitsVersion changes with the config, and with every plan, block and top-up. A cached denial is
+// valid only for the version that it was made with.
 type limitsVersion struct {
 	edition   uint64
 	customers uint32
 	refunds   uint64 // see denials.refunds
 }
 
-// repeatsDenials reports whether this node caches denials. A single node does not, because its decisions cost no messages.
+// repeatsDenials reports whether this node caches denials. A single node does not, because its
+// decisions cost no messages.
 func (s *Service) repeatsDenials() bool { return len(s.Peers.View().Members) > 1 }
 
 func (d *denials) clear() {
@@ -49,7 +52,8 @@ func (d *denials) clear() {
 	d.by = nil
 }
 
-// repeatOrSubmit stores the result of a take in op: a cached denial if there is one, and otherwise the leader's decision.
+// repeatOrSubmit stores the result of a take in op: a cached denial if there is one, and otherwise
+// the leader's decision.
 func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (decided, repeated bool) {
 	version := s.versionOf(op)
 	cacheKey := encoded
@@ -78,8 +82,8 @@ func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
 	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges(), s.denials.refunds.Load()}
 }
 
-// remember decodes d.result into op, and reports whether it is a decision. If it is a denial, remember sets the times of d and caches it. Otherwise it
-// removes the operation's cached denial.
+// remember decodes d.result into op, and reports whether it is a decision. If it is a denial,
+// remember sets the times of d and caches it. Otherwise it removes the operation's cached denial.
 func (s *Service) remember(op *limiter.Operation, encoded []byte, d denial, sent time.Time) (decided bool) {
 	decided = decodeResult(d.result, op)
 	if !decided || op.Allowed || op.Repeat != limiter.First {
@@ -92,8 +96,9 @@ func (s *Service) remember(op *limiter.Operation, encoded []byte, d denial, sent
 	return true
 }
 
-// repeatAll sets the results of several takes from the cache, and reports whether it did. All of them must have been denied within the last gossip
-// round. If only some were, executing the others could change their results.
+// repeatAll sets the results of several takes from the cache, and reports whether it did. All of
+// them must have been denied within the last gossip round. If only some were, executing the others
+// could change their results.
 func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
 	var found []denial
 	for i, op := range ops {
@@ -110,8 +115,8 @@ func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
 	return true
 }
 
-// emptyFor returns how long the denial of asks stays valid if no tokens are given back. That cannot be predicted for a concurrency limit, so it uses the
-// second parameter for such a limit.
+// emptyFor returns how long the denial of asks stays valid if no tokens are given back. That cannot
+// be predicted for a concurrency limit, so it uses the second parameter for such a limit.
 func emptyFor(asks []limiter.Ask, unknown time.Duration) (wait time.Duration) {
 	for i := range asks {
 		if a := &asks[i]; !a.Allowed && a.Limit.InFlight {
@@ -123,8 +128,8 @@ func emptyFor(asks []limiter.Ask, unknown time.Duration) (wait time.Duration) {
 	return wait
 }
 
-// find returns a copy of an operation's cached denial, or nil if there is no valid one. If asksAgain is true, the caller must ask the leader again,
-// and then close last.refreshed.
+// find returns a copy of an operation's cached denial, or nil if there is no valid one. If
+// asksAgain is true, the caller must ask the leader again, and then close last.refreshed.
 func (d *denials) find(encoded []byte, version limitsVersion, round time.Duration) (last *denial, asksAgain bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

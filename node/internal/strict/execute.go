@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// decodeOperations returns the operations of a batch. An operation that is malformed or names an unknown limit is nil, and stays undecided. If a
-// limit is unknown and the sender has a newer config than this node, it returns false, so that the batch waits for that config.
+// decodeOperations returns the operations of a batch. An operation that is malformed or names an
+// unknown limit is nil, and stays undecided. If a limit is unknown and the sender has a newer
+// config than this node, it returns false, so that the batch waits for that config.
 func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 	set := s.Limiter.InForce()
 	operations := make([]*operation, len(b.operations))
@@ -28,8 +29,8 @@ func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 	return operations, true
 }
 
-// resolve looks up the limits of an operation by name, and applies the plans and blocks that this node knows. It returns false if one of the limits is not
-// among the active ones.
+// resolve looks up the limits of an operation by name, and applies the plans and blocks that this
+// node knows. It returns false if one of the limits is not among the active ones.
 func resolve(set *limit.InForce, op *operation) bool {
 	for i, name := range op.names {
 		l := set.Find(name.limit)
@@ -50,9 +51,10 @@ func resolve(set *limit.InForce, op *operation) bool {
 // hasKey reports whether an operation has an idempotency key.
 func hasKey(op *limiter.Operation) bool { return op.Key != [12]byte{} }
 
-// mergeShared merges the state that the sender has attached to operations: settlements, charges without an idempotency key, and the buckets of
-// ordinary limits. Gossip would deliver the same state, so it goes straight into the node's own tables, without waiting for the commit. An operation
-// whose state cannot be stored is set to nil, and stays undecided.
+// mergeShared merges the state that the sender has attached to operations: settlements, charges
+// without an idempotency key, and the buckets of ordinary limits. Gossip would deliver the same
+// state, so it goes straight into the node's own tables, without waiting for the commit. An
+// operation whose state cannot be stored is set to nil, and stays undecided.
 func (s *Service) mergeShared(operations []*operation) {
 	for i, op := range operations {
 		if op == nil || op.shared.IsEmpty() {
@@ -67,7 +69,8 @@ func (s *Service) mergeShared(operations []*operation) {
 	}
 }
 
-// execute runs operations in the working copy r, and returns their encoded results. The result of a nil or failed operation is nil.
+// execute runs operations in the working copy r, and returns their encoded results. The result of a
+// nil or failed operation is nil.
 func execute(r *reserve.Reservations, operations []*operation) [][]byte {
 	results := make([][]byte, len(operations))
 	for i, op := range operations {
@@ -110,7 +113,8 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 
 var errUnreported = errors.New("strict: the renewal has no usage for a limit")
 
-// usageOf returns the usage that a renewal reports for a limit, in tokens. If l is nil, it returns that of the first limit.
+// usageOf returns the usage that a renewal reports for a limit, in tokens. If l is nil, it returns
+// that of the first limit.
 func (op *operation) usageOf(l *limiter.Limit) (int64, error) {
 	for i, name := range op.names {
 		if l == nil || name.limit == l.Name {

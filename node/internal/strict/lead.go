@@ -16,8 +16,9 @@ import (
 const (
 	tickEvery = 50 * time.Millisecond // how often the leader looks for records that it has to apply to buckets
 	maxOwed   = 1000                  // maximum number of such records in one entry
-	// maxHorizonLag is the number of seconds after which the leader advances the horizon, the time before which reservation records are forgotten, even if
-	// none of its own records is due. Other nodes may hold records that it lacks. See node/reserve/horizon.go.
+	// maxHorizonLag is the number of seconds after which the leader advances the horizon, the time
+	// before which reservation records are forgotten, even if none of its own records is due. Other
+	// nodes may hold records that it lacks. See node/reserve/horizon.go.
 	maxHorizonLag = 300
 )
 
@@ -41,13 +42,15 @@ type tenure struct {
 	origins  map[uint64]*origin // by the sender's writer ID
 }
 
-// origin remembers which batches of one sender were executed in this term, so that a resent batch is not executed again.
+// origin remembers which batches of one sender were executed in this term, so that a resent batch
+// is not executed again.
 type origin struct {
 	floor    uint64            // the highest batch.floor that the sender has reported
 	executed map[uint64]*entry // by the batch's serial
 }
 
-// offer passes a batch to the leader's loop. If the inbox is full, it drops the batch, and the sender retries.
+// offer passes a batch to the leader's loop. If the inbox is full, it drops the batch, and the
+// sender retries.
 func (s *Service) offer(b *batch) {
 	b.arrived = time.Now()
 	select {
@@ -56,7 +59,8 @@ func (s *Service) offer(b *batch) {
 	}
 }
 
-// lead is the leader's loop. It runs on every node until ctx ends, and executes batches whenever this node is the leader.
+// lead is the leader's loop. It runs on every node until ctx ends, and executes batches whenever
+// this node is the leader.
 func (s *Service) lead(ctx context.Context) {
 	l := &leader{Service: s}
 	tick := time.NewTimer(0)
@@ -84,8 +88,8 @@ func (s *Service) lead(ctx context.Context) {
 	}
 }
 
-// follow discards the leader's state for its term (l.tenure) once a leader of another term is known. If this node is that leader, it begins a new tenure
-// and returns true.
+// follow discards the leader's state for its term (l.tenure) once a leader of another term is
+// known. If this node is that leader, it begins a new tenure and returns true.
 func (l *leader) follow(route group.Route) bool {
 	if route.Term == l.term || route.Way < group.Local {
 		return false
@@ -121,8 +125,9 @@ func (l *leader) tick() time.Duration {
 	return tickEvery
 }
 
-// prepare brings the working copy up to date, and reports whether this node may execute batches. After a config edit, the buckets in the working copy
-// may belong to other limits, so the copy is replaced. That has to wait until all proposed entries have been applied.
+// prepare brings the working copy up to date, and reports whether this node may execute batches.
+// After a config edit, the buckets in the working copy may belong to other limits, so the copy is
+// replaced. That has to wait until all proposed entries have been applied.
 func (l *leader) prepare() bool {
 	if route, _ := l.Route(); route.Way != group.Local || route.Term != l.term || l.hasEnded {
 		return false
@@ -146,8 +151,8 @@ func (l *leader) prepare() bool {
 	return true
 }
 
-// tryBatch executes a batch in the working copy, and proposes the entry with its results and effects. It returns false if the batch has to wait, and
-// true if it was proposed or dropped.
+// tryBatch executes a batch in the working copy, and proposes the entry with its results and
+// effects. It returns false if the batch has to wait, and true if it was proposed or dropped.
 func (l *leader) tryBatch(b *batch) bool {
 	if time.Since(b.arrived) > Deadline { // the sender has given up
 		return true
@@ -185,7 +190,8 @@ func (l *leader) tryBatch(b *batch) bool {
 	return true
 }
 
-// originOf returns the state for the sender of a batch, after forgetting the batches that the sender has finished.
+// originOf returns the state for the sender of a batch, after forgetting the batches that the
+// sender has finished.
 func (l *leader) originOf(b *batch) *origin {
 	o := l.origins[b.origin]
 	if o == nil {
@@ -199,8 +205,9 @@ func (l *leader) originOf(b *batch) *origin {
 	return o
 }
 
-// payOwed proposes an entry that refunds expired reservations, charges usage that has arrived by gossip, and advances the horizon, which is the time
-// before which reservation records are forgotten. It does nothing if none of these is due.
+// payOwed proposes an entry that refunds expired reservations, charges usage that has arrived by
+// gossip, and advances the horizon, which is the time before which reservation records are
+// forgotten. It does nothing if none of these is due.
 func (l *leader) payOwed() {
 	if !l.prepare() {
 		return
@@ -218,8 +225,8 @@ func (l *leader) payOwed() {
 	}
 }
 
-// edit advances the refill clock, and calls the function change on the leader's working copy. It returns the buckets and reservation records for the log
-// entry, and whether a record has changed.
+// edit advances the refill clock, and calls the function change on the leader's working copy. It
+// returns the buckets and reservation records for the log entry, and whether a record has changed.
 func (l *leader) edit(change func(*reserve.Reservations)) (e private.Effects, changed bool) {
 	l.Refill.SteadyNow()
 	l.number++

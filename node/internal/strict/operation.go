@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Operations and their results are encoded as follows. Older releases use the same formats, but lack renewals and sliding windows.
+// Operations and their results are encoded as follows. Older releases use the same formats, but
+// lack renewals and sliding windows.
 //
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], effects, hash of the idempotency key or ID to renew
 //	           a credit for past takes of sliding windows ends with takeTimes, and then the time of each ask's take
@@ -63,8 +64,9 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	return w
 }
 
-// takeTimes is a tag in an encoded operation, which says that the TakenAt time of each ask follows. An operation with an idempotency key has the length of
-// the key's hash in the same position, so the tag must differ from that length.
+// takeTimes is a tag in an encoded operation, which says that the TakenAt time of each ask follows.
+// An operation with an idempotency key has the length of the key's hash in the same position, so
+// the tag must differ from that length.
 const takeTimes = 1
 
 // encodeShare returns an operation that only merges buckets and records.
@@ -130,7 +132,8 @@ func encodeResult(op *limiter.Operation) []byte {
 	return w
 }
 
-// decodeResult stores an encoded result in op. It returns false if the result is empty, which means undecided, or malformed.
+// decodeResult stores an encoded result in op. It returns false if the result is empty, which means
+// undecided, or malformed.
 func decodeResult(b []byte, op *limiter.Operation) bool {
 	if len(b) == 0 {
 		return false

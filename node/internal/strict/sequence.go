@@ -9,19 +9,21 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The leader executes the operations of a batch in order, but batches can overtake each other. So a sequence of takes goes into one batch.
-// If that would be too large for a call, each part waits for the one before it.
+// The leader executes the operations of a batch in order, but batches can overtake each other. So a
+// sequence of takes goes into one batch. If that would be too large for a call, each part waits for
+// the one before it.
 
 const (
-	// maxPart is the maximum estimated size of a part's request and response, in bytes. The margin is for usage that this node has not received yet.
+	// maxPart is the maximum estimated size of a part's request and response, in bytes. The margin
+	// is for usage that this node has not received yet.
 	maxPart = gossip.MaxCall / 2
-	// askOverhead is the number of bytes that an ask adds to a response besides names and keys: its result, and a new slot in its bucket and its
-	// lockout.
+	// askOverhead is the number of bytes that an ask adds to a response besides names and keys: its
+	// result, and a new slot in its bucket and its lockout.
 	askOverhead = 150
 )
 
-// ForwardTakes sends takes to the leader, which decides them in order. It stores the results in ops, and reports which takes were decided within
-// Deadline after began.
+// ForwardTakes sends takes to the leader, which decides them in order. It stores the results in
+// ops, and reports which takes were decided within Deadline after began.
 func (s *Service) ForwardTakes(ops []*limiter.Operation, began time.Time) (decided []bool) {
 	decided = make([]bool, len(ops))
 	encoded := make([][]byte, len(ops))
@@ -51,7 +53,8 @@ func (s *Service) ForwardTakes(ops []*limiter.Operation, began time.Time) (decid
 	return decided
 }
 
-// forwardPart sends takes in one batch, and fills in decided. It returns false if there was no response.
+// forwardPart sends takes in one batch, and fills in decided. It returns false if there was no
+// response.
 func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decided []bool, began time.Time) bool {
 	local := s.Coordinates()
 	r := &request{operations: encoded}
@@ -61,8 +64,8 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 		versions[i] = s.versionOf(op)
 	}
 	if !local {
-		// Send this node's copies of the ordinary buckets first. Gossip may not have delivered what this node has just taken from them, perhaps
-		// earlier in the same sequence.
+		// Send this node's copies of the ordinary buckets first. Gossip may not have delivered what
+		// this node has just taken from them, perhaps earlier in the same sequence.
 		if ordinary := slices.DeleteFunc(asksOf(ops), isStrict); len(ordinary) > 0 {
 			share := encodeShare(private.Effects{Buckets: s.Limiter.PackAsks(ordinary)})
 			r.operations = append([][]byte{share}, encoded...)
@@ -86,8 +89,8 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 
 func isStrict(a limiter.Ask) bool { return a.Limit.Strict && !a.Limit.Unlimited }
 
-// partLength returns how many of the leading takes fit into one call, at least 1. A bucket grows with the number of nodes that use it, so the
-// estimate uses the size of this node's copies.
+// partLength returns how many of the leading takes fit into one call, at least 1. A bucket grows
+// with the number of nodes that use it, so the estimate uses the size of this node's copies.
 func (s *Service) partLength(ops []*limiter.Operation, encoded [][]byte) int {
 	n := len(ops)
 	for ; n > 1; n = (n + 1) / 2 {

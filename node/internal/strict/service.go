@@ -1,6 +1,7 @@
-// Package strict enforces limits that no burst can exceed. The leader of a Raft group decides each request with the ordinary limiter, in a private
-// working copy of its state. The log replicates the results together with the changed buckets and reservation records, which are called the
-// effects. Every node merges the effects once they are committed.
+// Package strict enforces limits that no burst can exceed. The leader of a Raft group decides each
+// request with the ordinary limiter, in a private working copy of its state. The log replicates the
+// results together with the changed buckets and reservation records, which are called the effects.
+// Every node merges the effects once they are committed.
 //
 // A strict take passes through these steps:
 //
@@ -12,7 +13,8 @@
 //	execute.go   execute, which tryBatch calls, runs the operations in the working copy
 //	apply.go     machine.Apply merges the committed entry on each replica, and passes its results back to deliver
 //
-// An operation is undecided if its result does not arrive in time. The limiter denies an undecided take.
+// An operation is undecided if its result does not arrive in time. The limiter denies an undecided
+// take.
 //
 // Package group runs the log, and finds the route to the leader.
 package strict
@@ -38,8 +40,8 @@ type (
 	Data   = group.Data
 )
 
-// Service sends this node's strict operations to the leader, and executes those of all nodes while this node is the leader. It is safe for concurrent
-// use.
+// Service sends this node's strict operations to the leader, and executes those of all nodes while
+// this node is the leader. It is safe for concurrent use.
 type Service struct {
 	*group.Group
 	Config
@@ -59,7 +61,8 @@ type Service struct {
 	queue   queue
 }
 
-// maxInbox is the maximum number of batches that wait for the leader's loop. Further batches are dropped, and their senders retry.
+// maxInbox is the maximum number of batches that wait for the leader's loop. Further batches are
+// dropped, and their senders retry.
 const maxInbox = 4096
 
 // New returns a service that denies all strict requests until it runs.
@@ -72,8 +75,8 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Attach connects the service to the node's limiter and reservations. Call it once, before the first request. It is not part of New, because the
-// limiter cannot be created without the service.
+// Attach connects the service to the node's limiter and reservations. Call it once, before the
+// first request. It is not part of New, because the limiter cannot be created without the service.
 func (s *Service) Attach(d Data) {
 	s.Data = d
 	s.state = private.StateOf(d.Reservations)
@@ -87,7 +90,8 @@ func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	return all
 }
 
-// Run runs the group and the leader's loop until ctx ends. Waiting requests are then denied. It starts a goroutine for each batch of this node.
+// Run runs the group and the leader's loop until ctx ends. Waiting requests are then denied. It
+// starts a goroutine for each batch of this node.
 func (s *Service) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.running = true
@@ -133,8 +137,8 @@ func (s *Service) Coordinates() bool { return s.way() == group.Local }
 // Available reports whether this node reaches a leader.
 func (s *Service) Available() bool { return s.way() >= group.Local }
 
-// AfterStored commits a reservation to the log in the background, and calls refund if that succeeds. It exists only because the released interface
-// limiter.Coordinator requires it.
+// AfterStored commits a reservation to the log in the background, and calls refund if that
+// succeeds. It exists only because the released interface limiter.Coordinator requires it.
 func (s *Service) AfterStored(id reserve.Part, refund func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

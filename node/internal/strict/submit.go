@@ -14,7 +14,8 @@ import (
 const (
 	maxWaiting = 20_000 // pending requests on one node; further requests are denied at once
 
-	// The next batch is sent when no other batch is in flight, when it is full, or after batchDelay. Weights are estimated bytes: see weightOf.
+	// The next batch is sent when no other batch is in flight, when it is full, or after
+	// batchDelay. Weights are estimated bytes: see weightOf.
 	batchDelay   = time.Millisecond
 	streamWeight = 32 << 10 // weight of a full batch
 	packetWeight = 1000     // weight of a full batch that is relayed, so that the response fits into a packet
@@ -46,7 +47,8 @@ type queue struct {
 	waiting int         // number of requests that are queued or in flight
 }
 
-// floor returns the lowest serial among this node's unfinished batches, or the next serial if all are finished.
+// floor returns the lowest serial among this node's unfinished batches, or the next serial if all
+// are finished.
 func (s *Service) floor() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +59,8 @@ func (s *Service) floor() uint64 {
 	return q.lastID + 1
 }
 
-// Forward sends an operation to the leader, waits for at most Deadline, and stores the result in op. It returns false if there was no decision.
+// Forward sends an operation to the leader, waits for at most Deadline, and stores the result in
+// op. It returns false if there was no decision.
 func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
@@ -83,8 +86,9 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 	return decided
 }
 
-// mayRepeatDenial reports whether a cached denial may be the result of an operation. The retry of a request whose idempotency key has a record
-// always goes to the leader, which replays the first response.
+// mayRepeatDenial reports whether a cached denial may be the result of an operation. The retry of a
+// request whose idempotency key has a record always goes to the leader, which replays the first
+// response.
 func (s *Service) mayRepeatDenial(op *limiter.Operation) bool {
 	if !op.Kind.Takes() || !s.repeatsDenials() {
 		return false
@@ -93,8 +97,9 @@ func (s *Service) mayRepeatDenial(op *limiter.Operation) bool {
 	return !isRetry
 }
 
-// mayFreeTokens reports whether an operation has to clear the cached denials. It returns false only for the usage of unlimited customers, which
-// frees nothing, and is so frequent that it would keep the cache empty.
+// mayFreeTokens reports whether an operation has to clear the cached denials. It returns false only
+// for the usage of unlimited customers, which frees nothing, and is so frequent that it would keep
+// the cache empty.
 func mayFreeTokens(op *limiter.Operation) bool {
 	return op.Kind != limiter.OpShare || len(op.Reservations) > 0 || limiter.NeedsCoordinator(op.Asks)
 }
@@ -107,7 +112,8 @@ func (s *Service) countResult(decided bool, began time.Time) {
 	}
 }
 
-// submit queues one operation and waits for it. It returns the encoded result, or nil if the operation is undecided.
+// submit queues one operation and waits for it. It returns the encoded result, or nil if the
+// operation is undecided.
 func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time) []byte {
 	r := &request{
 		operations:   [][]byte{encoded},
@@ -130,8 +136,8 @@ func weightOf(op *limiter.Operation, encoded []byte) int {
 	return weight
 }
 
-// enqueue adds a request to the next batch, and waits for its encoded results. It returns nil if the request cannot be sent, or if there are no
-// results within Deadline after began.
+// enqueue adds a request to the next batch, and waits for its encoded results. It returns nil if
+// the request cannot be sent, or if there are no results within Deadline after began.
 func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 	r.at = time.Now()
 	r.done = make(chan struct{})
@@ -165,7 +171,8 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 		})
 	}
 	s.mu.Unlock()
-	// If the caller has already waited for another request, its deadline is earlier than that of the batch.
+	// If the caller has already waited for another request, its deadline is earlier than that of
+	// the batch.
 	if r.at.Sub(began) > batchDelay {
 		select {
 		case <-r.done:
@@ -177,8 +184,8 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 	return r.results
 }
 
-// launch starts a goroutine that delivers the queued requests as one batch. If the service has stopped, it finishes them as undecided instead. Caller
-// holds mu.
+// launch starts a goroutine that delivers the queued requests as one batch. If the service has
+// stopped, it finishes them as undecided instead. Caller holds mu.
 func (s *Service) launch() {
 	q := &s.queue
 	if q.timer != nil {

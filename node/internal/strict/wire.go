@@ -24,7 +24,8 @@ import (
 // Older releases end a batch after its operations, and a verdict after its effects.
 const entryFormat = 1
 
-// batchID identifies a batch by its sender's writer ID and a serial number. It stays the same when the batch is resent.
+// batchID identifies a batch by its sender's writer ID and a serial number. It stays the same when
+// the batch is resent.
 type batchID struct{ origin, serial uint64 }
 
 // batch is what a node sends to the leader in one message.

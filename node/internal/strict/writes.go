@@ -13,12 +13,13 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Commit appends batches of up to durable.MaxBatch bytes in total to the log. If it returns true, this node and the leader have applied them, so
-// every later decision counts them. Otherwise they may still be committed.
+// Commit appends batches of up to durable.MaxBatch bytes in total to the log. If it returns true,
+// this node and the leader have applied them, so every later decision counts them. Otherwise they
+// may still be committed.
 func (s *Service) Commit(writes []durable.Batch) bool { return s.CommitIn(group.Term{}, writes) }
 
-// CommitIn is like Commit for writes that were validated against the state of one term, and must not be appended in another. The zero term allows any
-// term.
+// CommitIn is like Commit for writes that were validated against the state of one term, and must
+// not be appended in another. The zero term allows any term.
 func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
 	began := time.Now()
 	wasLeader := s.Coordinates()
@@ -31,13 +32,15 @@ func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
 	if wasLeader && s.Coordinates() {
 		return true
 	}
-	// A node without a log has not applied the writes, so merge them here. A follower can apply an entry before the leader does, so also send an
-	// empty request that the leader holds back until it has applied the entry.
+	// A node without a log has not applied the writes, so merge them here. A follower can apply an
+	// entry before the leader does, so also send an empty request that the leader holds back until
+	// it has applied the entry.
 	merged := s.merge(&entry{writes: writes, madeMS: s.Limiter.Now().UnixMilli()}) == nil
 	return merged && s.enqueue(&request{after: r.entry, isIdempotent: true}, began) != nil
 }
 
-// SendAll commits all strict buckets and records of this node. After a restore, the leader would otherwise decide without them until gossip arrives.
+// SendAll commits all strict buckets and records of this node. After a restore, the leader would
+// otherwise decide without them until gossip arrives.
 func (s *Service) SendAll(ctx context.Context) {
 	send := func(kind uint8, pack func(cursor uint32) ([]byte, uint32)) bool {
 		for cursor := uint32(0); ctx.Err() == nil; {
@@ -67,8 +70,8 @@ func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
 
 func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 	buckets, records := s.records().Pack(asks, parts)
-	// Records with fields that older releases cannot read (see Reservation.Tagged) get a batch of their own. A node that is rolled back can then still
-	// read the others.
+	// Records with fields that older releases cannot read (see Reservation.Tagged) get a batch of
+	// their own. A node that is rolled back can then still read the others.
 	var plain, tagged reservations.Packer
 	_ = reservations.Each(records, func(r *reservations.Reservation) { // cannot fail, because Pack has just encoded them
 		if r.Tagged() {

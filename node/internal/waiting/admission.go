@@ -10,9 +10,11 @@ const (
 	unitBytes = 4 << 10 // a request takes one more unit for each unitBytes of its size, so maxUnits bounds memory
 )
 
-// room limits how many callers may wait on this node. It has maxUnits units of capacity, and each caller uses one or more, depending on
-// the size of its request. Callers with the same queue, tenant, source address and priority form a batch. When the room is full, a newcomer can evict
-// the newest caller of the largest batch of the lowest priority, if its own batch ranks better: see standing and victimFor.
+// room limits how many callers may wait on this node. It has maxUnits units of capacity, and each
+// caller uses one or more, depending on the size of its request. Callers with the same queue,
+// tenant, source address and priority form a batch. When the room is full, a newcomer can evict the
+// newest caller of the largest batch of the lowest priority, if its own batch ranks better: see
+// standing and victimFor.
 type room struct {
 	units   int
 	batches map[batchID]*batch
@@ -59,15 +61,16 @@ func (s *seat) releaseConnection() {
 	}
 }
 
-// standing ranks a batch by its priority, then by the units that it uses, then by the units that its queue uses. A lower standing has the
-// better claim to another unit.
+// standing ranks a batch by its priority, then by the units that it uses, then by the units that
+// its queue uses. A lower standing has the better claim to another unit.
 type standing struct{ priority, batch, queue int }
 
 func (s standing) compare(o standing) int {
 	return cmp.Or(cmp.Compare(s.priority, o.priority), cmp.Compare(s.batch, o.batch), cmp.Compare(s.queue, o.queue))
 }
 
-// enter tries to give c its units, and reports whether it succeeded. It also returns the callers that it displaced.
+// enter tries to give c its units, and reports whether it succeeded. It also returns the callers
+// that it displaced.
 func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 	if !c.seat.holdConnection() {
 		victim := r.takeConnection(c)
@@ -96,8 +99,9 @@ func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
 	return displaced, true
 }
 
-// takeConnection gives c the slot for a waiting connection that another caller holds, and returns that caller, or nil if none can be
-// displaced. If c's source address has reached its own limit, only a caller from the same address can make room.
+// takeConnection gives c the slot for a waiting connection that another caller holds, and returns
+// that caller, or nil if none can be displaced. If c's source address has reached its own limit,
+// only a caller from the same address can make room.
 func (r *room) takeConnection(c *caller) *caller {
 	for _, sameSource := range []bool{false, true} {
 		victim := r.victimFor(c, sameSource)
@@ -113,8 +117,9 @@ func (r *room) takeConnection(c *caller) *caller {
 	return nil
 }
 
-// victimFor returns the caller that c may displace: the newest one in the batch with the worst standing. It returns nil if c's standing is
-// no better. The first caller of a queue may even displace one with a higher priority, because its own bucket may be idle.
+// victimFor returns the caller that c may displace: the newest one in the batch with the worst
+// standing. It returns nil if c's standing is no better. The first caller of a queue may even
+// displace one with a higher priority, because its own bucket may be idle.
 func (r *room) victimFor(c *caller, sameSource bool) *caller {
 	var worst *batch
 	var theirs standing

@@ -46,8 +46,8 @@ func (c *caller) owner() uint64 { return c.owners[len(c.owners)-1] }
 
 func (c *caller) isAnswered() bool { return c.answer != nil || c.err != nil }
 
-// cutShort ends a caller's wait as if its deadline had passed. The queue's owner still decides between a grant and a denial, so that no
-// grant has to be undone. Caller holds mu.
+// cutShort ends a caller's wait as if its deadline had passed. The queue's owner still decides
+// between a grant and a denial, so that no grant has to be undone. Caller holds mu.
 func (c *caller) cutShort(why ending) {
 	if c.cutFor == "" {
 		c.cutFor = why
@@ -55,9 +55,9 @@ func (c *caller) cutShort(why ending) {
 	}
 }
 
-// Wait queues a take or a reservation, executes it when its turn comes, and stores the result in res. A request that gets no turn is denied,
-// and the returned state says whether the queue itself was the reason. If ctx ends first, Wait returns the context's error and consumes
-// nothing.
+// Wait queues a take or a reservation, executes it when its turn comes, and stores the result in
+// res. A request that gets no turn is denied, and the returned state says whether the queue itself
+// was the reason. If ctx ends first, Wait returns the context's error and consumes nothing.
 func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, res *decision.Result) (api.QueueState, error) {
 	if err := cmp.Or(o.check(), reserve.CheckTTL(cmp.Or(req.TTL, reserve.DefaultTTL)), ctx.Err()); err != nil {
 		return "", err
@@ -104,7 +104,8 @@ func newCaller(req *decision.Request, p *prepared, o Options) *caller {
 	}
 }
 
-// enter registers a caller and sends it to its queue's owner. It returns "" on success, or the reason why the caller cannot wait.
+// enter registers a caller and sends it to its queue's owner. It returns "" on success, or the
+// reason why the caller cannot wait.
 func (s *Service) enter(c *caller) ending {
 	s.mu.Lock()
 	defer s.unlock()
@@ -127,7 +128,8 @@ func (s *Service) enter(c *caller) ending {
 	return ""
 }
 
-// cutIfStalled ends a wait for a bucket that this node cannot refill, so that the client can try another node. Caller holds mu.
+// cutIfStalled ends a wait for a bucket that this node cannot refill, so that the client can try
+// another node. Caller holds mu.
 func (s *Service) cutIfStalled(c *caller) {
 	speeds := s.cfg.Refill.Speeds()
 	if slices.ContainsFunc(c.policies, func(p crdt.Policy) bool { return speeds[p] == 0 }) {
@@ -135,8 +137,8 @@ func (s *Service) cutIfStalled(c *caller) {
 	}
 }
 
-// await blocks until the caller has an answer, or none can be expected. At the deadline it asks the owner for a final answer, because a
-// grant may already be in transit.
+// await blocks until the caller has an answer, or none can be expected. At the deadline it asks the
+// owner for a final answer, because a grant may already be in transit.
 func (s *Service) await(ctx context.Context, c *caller) {
 	endsWithin := func(d time.Duration, interrupt <-chan struct{}) bool {
 		select {
@@ -168,8 +170,8 @@ func (s *Service) await(ctx context.Context, c *caller) {
 	}
 }
 
-// leave unregisters a caller. It tells each queue owner that the caller has joined whether the caller got that owner's grant, another owner's, or none.
-// It returns ctx.Err().
+// leave unregisters a caller. It tells each queue owner that the caller has joined whether the
+// caller got that owner's grant, another owner's, or none. It returns ctx.Err().
 func (s *Service) leave(ctx context.Context, c *caller) error {
 	defer s.waits.Done()
 	s.mu.Lock()
@@ -191,7 +193,8 @@ func (s *Service) leave(ctx context.Context, c *caller) error {
 	return gone
 }
 
-// conclude stores the result of a finished wait in p.res, and returns how the wait ended. gone is the error of the caller's context.
+// conclude stores the result of a finished wait in p.res, and returns how the wait ended. gone is
+// the error of the caller's context.
 func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 	if current, err := s.prepare(c.request.Call.Request(), c.request.Queue.Limit); err == nil {
 		*p = *current
@@ -240,7 +243,8 @@ func (s *Service) join(c *caller) {
 		Last: c.last, Moved: moved, Pause: s.pauses.left(c.request.Queue.hash(), c.joined)})
 }
 
-// renew sends each owner the IDs of the callers that are still waiting, at most once per renewEvery. Caller holds mu.
+// renew sends each owner the IDs of the callers that are still waiting, at most once per
+// renewEvery. Caller holds mu.
 func (s *Service) renew(now time.Time) {
 	if now.Sub(s.renewed) < renewEvery {
 		return
@@ -257,7 +261,8 @@ func (s *Service) renew(now time.Time) {
 	}
 }
 
-// onReply handles a message from a queue's owner. Messages from a former owner are ignored unless they carry a grant.
+// onReply handles a message from a queue's owner. Messages from a former owner are ignored unless
+// they carry a grant.
 func (s *Service) onReply(from uint64, m *message) {
 	switch c := s.callers[m.ID]; {
 	case c == nil || c.isAnswered() || from != c.owner() && m.Ending != endGranted:
@@ -273,8 +278,8 @@ func (s *Service) onReply(from uint64, m *message) {
 	}
 }
 
-// rejoin sends a caller to its owner again after kindMissing, which means that the owner has forgotten the caller or cannot prepare the
-// request under its own limits.
+// rejoin sends a caller to its owner again after kindMissing, which means that the owner has
+// forgotten the caller or cannot prepare the request under its own limits.
 func (s *Service) rejoin(c *caller) {
 	r := *c.request
 	p, err := s.prepare(r.Call.Request(), r.Queue.Limit)

@@ -8,11 +8,13 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// Two queues are rivals if their first jobs claim the same bucket, as the queues of two AI models do under one account-wide limit. Rivals
-// are served by priority and fair share, as if they were one queue. However, a job may overtake another job that it does not delay, so a
-// paused queue does not hold up its rivals. All methods in this file require the caller to hold mu.
+// Two queues are rivals if their first jobs claim the same bucket, as the queues of two AI models
+// do under one account-wide limit. Rivals are served by priority and fair share, as if they were
+// one queue. However, a job may overtake another job that it does not delay, so a paused queue does
+// not hold up its rivals. All methods in this file require the caller to hold mu.
 
-// list registers q as a claimant of the buckets that its first job claims, which makes it a rival of their other claimants.
+// list registers q as a claimant of the buckets that its first job claims, which makes it a rival
+// of their other claimants.
 func (s *Service) list(q *queue) {
 	for _, c := range q.head.claims {
 		if slices.Contains(q.listed, c.bucket) {
@@ -51,7 +53,8 @@ func (s *Service) rivals(q *queue) iter.Seq[*queue] {
 	}
 }
 
-// nextOf returns the queue whose turn it is, given that the first job of q fits. It returns nil if the tokens have to accumulate for a rival.
+// nextOf returns the queue whose turn it is, given that the first job of q fits. It returns nil if
+// the tokens have to accumulate for a rival.
 func (s *Service) nextOf(q *queue, now time.Time) *queue {
 	fitting, mayGo := s.rivalsAhead(q, now)
 	if !mayGo {
@@ -66,8 +69,8 @@ func (s *Service) nextOf(q *queue, now time.Time) *queue {
 	return q
 }
 
-// rivalsAhead returns the rivals that are ahead of q and whose first jobs have enough tokens. mayGo is false if serving q would delay a
-// rival that is ahead of it and is still waiting for tokens.
+// rivalsAhead returns the rivals that are ahead of q and whose first jobs have enough tokens. mayGo
+// is false if serving q would delay a rival that is ahead of it and is still waiting for tokens.
 func (s *Service) rivalsAhead(q *queue, now time.Time) (fitting []*queue, mayGo bool) {
 	for rival := range s.rivals(q) {
 		if first := rival.First(); first != nil && first.Value != rival.head.job {
@@ -86,7 +89,8 @@ func (s *Service) rivalsAhead(q *queue, now time.Time) (fitting []*queue, mayGo 
 	return fitting, true
 }
 
-// waitAfter returns how long the first job of q would wait for the buckets that it shares with rival, if the first job of rival were served first.
+// waitAfter returns how long the first job of q would wait for the buckets that it shares with
+// rival, if the first job of rival were served first.
 func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
 	for _, ours := range q.head.claims {
 		for _, theirs := range rival.head.claims {
@@ -98,7 +102,8 @@ func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
 	return wait
 }
 
-// takeTurn removes the first job of a queue, and advances the fair-queueing counters of the rivals whose first jobs have the same priority.
+// takeTurn removes the first job of a queue, and advances the fair-queueing counters of the rivals
+// whose first jobs have the same priority.
 func (s *Service) takeTurn(q *queue) {
 	priority, lead := q.First().Priority, q.Lead()
 	for rival := range s.rivals(q) {

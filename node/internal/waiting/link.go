@@ -36,7 +36,8 @@ const (
 	kindRelay  // to a peer that reaches the node To; the response is that node's response to Body
 )
 
-// message is encoded as a msgpack map, so later versions can add fields. Messages may be lost, duplicated or reordered.
+// message is encoded as a msgpack map, so later versions can add fields. Messages may be lost,
+// duplicated or reordered.
 type message struct {
 	Kind    kind          `msgpack:"k"`
 	ID      uint64        `msgpack:"i,omitempty"` // identifies the caller on its node
@@ -70,7 +71,8 @@ const (
 	batchSize = 1050 // the maximum size of a call in bytes, so that it fits into one packet even if it is relayed
 )
 
-// link holds the outgoing messages for another member. It exists only while messages are pending or calls are in progress.
+// link holds the outgoing messages for another member. It exists only while messages are pending or
+// calls are in progress.
 type link struct {
 	writer  uint64
 	pending []pending
@@ -120,7 +122,8 @@ func (s *Service) envelope() []byte {
 // requestOf encodes a call that contains only m.
 func (s *Service) requestOf(m *message) []byte { return append(s.envelope(), encode(m)...) }
 
-// flush starts calls with the pending messages of a link. It drops those that have waited for forgetAfter. Caller holds mu.
+// flush starts calls with the pending messages of a link. It drops those that have waited for
+// forgetAfter. Caller holds mu.
 func (s *Service) flush(l *link) {
 	to, isMember := s.member(l.writer)
 	for len(l.pending) > 0 && (!isMember || time.Since(l.pending[0].at) > forgetAfter) {

@@ -11,7 +11,8 @@ const (
 	// stillLoading is the response of a loading node to a batch of messages. Older nodes ignore it.
 	stillLoading = "loading"
 
-	// askLoadingEvery is shorter than gatherFor, so that all callers have returned to an owner before it grants anything.
+	// askLoadingEvery is shorter than gatherFor, so that all callers have returned to an owner
+	// before it grants anything.
 	askLoadingEvery = 100 * time.Millisecond
 )
 
@@ -19,12 +20,14 @@ func (s *Service) isLoading() bool {
 	return s.cfg.Decisions.Start != nil && s.cfg.Decisions.Start.IsLoading()
 }
 
-// givesUpQueues reports whether callers should choose another owner. They wait out a short start, because moving twice can change their order.
+// givesUpQueues reports whether callers should choose another owner. They wait out a short start,
+// because moving twice can change their order.
 func (s *Service) givesUpQueues() bool {
 	return time.Since(s.started) > renewEvery && (s.isLoading() || !s.cfg.Decisions.Limiter.CaughtUp())
 }
 
-// skipWhileLoading gives a member's queues to the others until it has loaded its data, which can take minutes. Caller holds mu.
+// skipWhileLoading gives a member's queues to the others until it has loaded its data, which can
+// take minutes. Caller holds mu.
 func (s *Service) skipWhileLoading(m gossip.Member) {
 	if s.loading[m.Writer] {
 		return

@@ -22,8 +22,9 @@ func (o *ownership) equal(other *ownership) bool {
 	return o.edition == other.edition && o.isMixed == other.isMixed && slices.EqualFunc(o.candidates, other.candidates, sameRun)
 }
 
-// ownerOf returns the writer ID of a queue's owner. The queues of all limits that are in groups have the same owner, because they can share
-// buckets. If there are no candidates, this node is the owner.
+// ownerOf returns the writer ID of a queue's owner. The queues of all limits that are in groups
+// have the same owner, because they can share buckets. If there are no candidates, this node is the
+// owner.
 func (s *Service) ownerOf(b bucket) uint64 {
 	candidates, hash := s.ownership.candidates, b.hash()
 	if l := s.cfg.Decisions.Limiter.Find(b.Limit); l != nil && len(l.Groups) > 0 && !s.ownership.isMixed {
@@ -56,8 +57,9 @@ func (s *Service) followOwners() {
 	}
 }
 
-// reachable returns the members that support queues and that this node reaches, directly or through a peer. The list includes this node once
-// it has joined. Any two nodes that reach a majority have a peer in common, so each is in the other's list.
+// reachable returns the members that support queues and that this node reaches, directly or through
+// a peer. The list includes this node once it has joined. Any two nodes that reach a majority have
+// a peer in common, so each is in the other's list.
 func (s *Service) reachable() []gossip.Member {
 	state := s.cfg.Refill.State.Load()
 	reaches := state.HasLinkTo
@@ -69,8 +71,9 @@ func (s *Service) reachable() []gossip.Member {
 	})
 }
 
-// isMixed reports whether any member runs a version before peerapi.QueueRelaysSince. A member that is still joining must not move the queues.
-// Released nodes use the same assumption, and any other would give a queue two owners.
+// isMixed reports whether any member runs a version before peerapi.QueueRelaysSince. A member that
+// is still joining must not move the queues. Released nodes use the same assumption, and any other
+// would give a queue two owners.
 func (s *Service) isMixed() bool {
 	return !peerapi.AllSupport(s.cfg.View().Members, peerapi.QueueRelaysSince, peerapi.IgnoreZero)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// Nodes that disagree about isMixed choose different owners, so these results are those of released nodes.
+// Nodes that disagree about isMixed choose different owners, so these results are those of released
+// nodes.
 func TestOwnersAreChosenLikeOnReleasedNodes(t *testing.T) {
 	for version, want := range map[int]bool{0: false, 1: true, peerapi.QueuesSince: true, peerapi.QueueRelaysSince: false} {
 		view := &gossip.View{Members: []gossip.Member{{Node: "edge-2", Version: version}}}

@@ -21,7 +21,8 @@ const tellWithin = time.Second
 var errTooManyPauses = &api.Refusal{Status: http.StatusTooManyRequests, Again: true, Reason: api.ReasonRateLimited,
 	Detail: "this node has reached its maximum of 10,000 paused queues; retry when a pause has ended"}
 
-// pauses holds the end time of each pause. Expired pauses are removed only when the map is full, so no timer is needed.
+// pauses holds the end time of each pause. Expired pauses are removed only when the map is full, so
+// no timer is needed.
 type pauses struct {
 	until    map[uint64]time.Time // keyed by the queue's hash, which is short enough for all pauses to fit into one call
 	firstEnd time.Time            // no pause ends earlier
@@ -29,7 +30,8 @@ type pauses struct {
 
 func (p *pauses) left(b uint64, now time.Time) time.Duration { return max(0, p.until[b].Sub(now)) }
 
-// extend pauses the queue with hash b for at least length. It returns the time left, or 0 if there are already maxPauses other pauses.
+// extend pauses the queue with hash b for at least length. It returns the time left, or 0 if there
+// are already maxPauses other pauses.
 func (p *pauses) extend(b uint64, now time.Time, length time.Duration) time.Duration {
 	if len(p.until) >= maxPauses && !now.Before(p.firstEnd) {
 		p.firstEnd = now.Add(MaxWait)
@@ -51,8 +53,8 @@ func (p *pauses) extend(b uint64, now time.Time, length time.Duration) time.Dura
 	return length
 }
 
-// learn adopts a pause that a peer has reported. It ignores an extension of up to one second, which message delay can explain. Otherwise a
-// pause would grow with every message.
+// learn adopts a pause that a peer has reported. It ignores an extension of up to one second, which
+// message delay can explain. Otherwise a pause would grow with every message.
 func (p *pauses) learn(b uint64, now time.Time, theirs time.Duration) {
 	if left := p.left(b, now); theirs > 0 && (left == 0 || theirs > left+time.Second) {
 		p.extend(b, now, min(theirs, MaxWait))
@@ -66,7 +68,8 @@ func (s *Service) pause(b bucket, length time.Duration) time.Duration {
 	return s.pauses.extend(b.hash(), time.Now(), min(length, MaxWait))
 }
 
-// Pause holds the waiters of a request's queue for o.Wait, unless a pause already ends later. It returns the time left.
+// Pause holds the waiters of a request's queue for o.Wait, unless a pause already ends later. It
+// returns the time left.
 func (s *Service) Pause(req decision.Request, o Options) (time.Duration, error) {
 	if err := o.check(); err != nil {
 		return 0, err
@@ -134,7 +137,8 @@ func (s *Service) LoadState(saved []byte) error {
 	return nil
 }
 
-// fetchPauses copies the pauses of the other members. This node starts to grant as soon as one of them has responded.
+// fetchPauses copies the pauses of the other members. This node starts to grant as soon as one of
+// them has responded.
 func (s *Service) fetchPauses() {
 	adopt := func(theirs map[uint64]time.Duration) {
 		s.mu.Lock()
@@ -153,7 +157,8 @@ func (s *Service) fetchPauses() {
 	adopt(nil)
 }
 
-// ask sends m to each of members except this node, and yields the responses as they arrive, for at most tellWithin.
+// ask sends m to each of members except this node, and yields the responses as they arrive, for at
+// most tellWithin.
 func (s *Service) ask(members []gossip.Member, m *message) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		ctx, cancel := context.WithTimeout(s.calls, tellWithin)

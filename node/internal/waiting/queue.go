@@ -10,11 +10,12 @@ import (
 	"github.com/openclaw/edge/node/internal/waiting/fair"
 )
 
-// gatherFor is how long the new owner of a queue delays grants, so that the remaining callers can join and gossip can deliver the former
-// owner's last takes.
+// gatherFor is how long the new owner of a queue delays grants, so that the remaining callers can
+// join and gossip can deliver the former owner's last takes.
 const gatherFor = 300 * time.Millisecond
 
-// queue is the owner's queue for one bucket. It exists only while it has jobs that are waiting or being executed.
+// queue is the owner's queue for one bucket. It exists only while it has jobs that are waiting or
+// being executed.
 type queue struct {
 	fair.Queue[*job]
 	bucket    bucket
@@ -28,7 +29,8 @@ type queue struct {
 	refundsUntil time.Time // until this time, a refund that a job is waiting for may still arrive
 }
 
-// job is a waiting request on the node that owns its queue. Retries with the same idempotency key share one job, and so keep its position.
+// job is a waiting request on the node that owns its queue. Retries with the same idempotency key
+// share one job, and so keep its position.
 type job struct {
 	fair.Item[*job]
 	id      jobID
@@ -57,7 +59,8 @@ const (
 	jobUndone
 )
 
-// ticket is the owner's record of a caller. A ticket without a job is kept only so that delayed messages from that caller are ignored.
+// ticket is the owner's record of a caller. A ticket without a job is kept only so that delayed
+// messages from that caller are ignored.
 type ticket struct {
 	id              ticketID
 	serial          uint64
@@ -116,8 +119,9 @@ func (s *Service) onJoin(from *envelope, m *message) {
 	}
 }
 
-// arrival converts a time on the sender's clock to this node's clock. The offset between the clocks is updated only if it moves by more than
-// 50 ms, because network jitter would otherwise reorder the sender's callers.
+// arrival converts a time on the sender's clock to this node's clock. The offset between the clocks
+// is updated only if it moves by more than 50 ms, because network jitter would otherwise reorder
+// the sender's callers.
 func (s *Service) arrival(from *envelope, at time.Duration) int64 {
 	m, _ := s.member(from.From)
 	if epoch := time.Now().Add(-from.Clock - m.RTT/2); epoch.Sub(s.epochs[from.From]).Abs() > 50*time.Millisecond {
@@ -126,8 +130,8 @@ func (s *Service) arrival(from *envelope, at time.Duration) int64 {
 	return int64(s.epochs[from.From].Sub(s.started) + at)
 }
 
-// admit attaches a ticket to an existing or a new job, and reports whether it succeeded. If the request is invalid here or the queue is
-// full, it replies to the caller.
+// admit attaches a ticket to an existing or a new job, and reports whether it succeeded. If the
+// request is invalid here or the queue is full, it replies to the caller.
 func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	p := s.prepareHere(r)
 	if p == nil {
@@ -136,7 +140,8 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	}
 	id := jobID{r.Queue, decision.Identify(&p.req, &p.res)}
 	j := s.jobs[id]
-	// A grant for the same idempotency key is being undone. The caller joins again after its next renewal, and then sees the key's final state.
+	// A grant for the same idempotency key is being undone. The caller joins again after its next
+	// renewal, and then sees the key's final state.
 	if j != nil && j.state == jobUndone {
 		return false
 	}
@@ -156,8 +161,8 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 	return true
 }
 
-// prepareHere prepares a request under this node's limits. It returns nil if the request is invalid here or maps to a different queue. The
-// caller's node then decides how to proceed.
+// prepareHere prepares a request under this node's limits. It returns nil if the request is invalid
+// here or maps to a different queue. The caller's node then decides how to proceed.
 func (s *Service) prepareHere(r *request) *prepared {
 	if p, err := s.prepare(r.Call.Request(), r.Queue.Limit); err == nil && p.queue == r.Queue {
 		return p
@@ -195,7 +200,8 @@ func (s *Service) onLeave(from uint64, m *message) {
 	}
 }
 
-// sweep removes the callers that have stopped renewing, and other expired state. It runs at most once a second.
+// sweep removes the callers that have stopped renewing, and other expired state. It runs at most
+// once a second.
 func (s *Service) sweep(now time.Time) {
 	if now.Sub(s.swept) < time.Second {
 		return
@@ -223,7 +229,8 @@ func (s *Service) detach(t *ticket) {
 	s.release(j)
 }
 
-// release removes a job that has no callers left. If the job was granted but no caller received the grant, release undoes the grant.
+// release removes a job that has no callers left. If the job was granted but no caller received the
+// grant, release undoes the grant.
 func (s *Service) release(j *job) {
 	switch {
 	case len(j.tickets) > 0 || j.state == jobExecuting:

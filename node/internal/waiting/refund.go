@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// undoWithin is how long a refund waits for the coordinator of strict limits. The record of its take lasts at least as long.
+// undoWithin is how long a refund waits for the coordinator of strict limits. The record of its
+// take lasts at least as long.
 const undoWithin = 5 * time.Minute
 
 // isWasted reports whether a job has consumed something that nobody uses.
@@ -26,8 +27,8 @@ func (j *job) isWasted() bool {
 	}
 }
 
-// undo refunds what a job has consumed. It retries after a failure only if the take has an idempotency key, because repeating any other
-// refund could count it twice.
+// undo refunds what a job has consumed. It retries after a failure only if the take has an
+// idempotency key, because repeating any other refund could count it twice.
 func (s *Service) undo(j *job) {
 	o, end := j.answer.Outcome, time.Now().Add(undoWithin)
 	mayRetry := s.undoing.Add(1) <= maxUnits && o.Key != decision.KeyIgnored

@@ -13,7 +13,8 @@ const routeEvery = 2 * time.Second
 
 var errNoLink = errors.New("waiting: this node does not reach that member")
 
-// call passes a request to Receive on another member. If the link to it has failed, a peer relays the call.
+// call passes a request to Receive on another member. If the link to it has failed, a peer relays
+// the call.
 func (s *Service) call(ctx context.Context, to gossip.Member, request []byte) ([]byte, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, routeEvery)
@@ -44,7 +45,8 @@ func (s *Service) route(ctx context.Context, to gossip.Member, request []byte) (
 	return nil, errNoLink
 }
 
-// relay makes a call for a peer. It fails at once if this node has no link either, so that the peer tries another.
+// relay makes a call for a peer. It fails at once if this node has no link either, so that the peer
+// tries another.
 func (s *Service) relay(m *message) ([]byte, error) {
 	to, isMember := s.member(m.To)
 	if !isMember || !s.cfg.Refill.State.Load().Reaches(to.Node) {

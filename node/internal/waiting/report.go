@@ -16,9 +16,9 @@ import (
 var errNoOwner = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 	Detail: "the node that owns this queue has not confirmed the report; it is safe to repeat"}
 
-// Report lowers the bucket of a request's queue to the number of tokens that an upstream provider reports as remaining, and returns how many
-// tokens it removed. The queue's owner makes the change, so the same figure reported on several nodes counts once. For a single limit, queue
-// may be empty.
+// Report lowers the bucket of a request's queue to the number of tokens that an upstream provider
+// reports as remaining, and returns how many tokens it removed. The queue's owner makes the change,
+// so the same figure reported on several nodes counts once. For a single limit, queue may be empty.
 func (s *Service) Report(req decision.Request, queue string, remaining int64) (int64, error) {
 	if remaining < -crdt.MaxUsed {
 		return 0, api.Refuse("%s must be at least -%d", api.HeaderLegacyRemaining, crdt.MaxUsed)
@@ -64,8 +64,8 @@ func (s *Service) reportTo(owner uint64, m *message) ([]byte, error) {
 	return response, nil
 }
 
-// onReport handles a report on the queue's owner. It returns the encoded number of tokens that it removed, or nil if this node cannot
-// determine the bucket's level.
+// onReport handles a report on the queue's owner. It returns the encoded number of tokens that it
+// removed, or nil if this node cannot determine the bucket's level.
 func (s *Service) onReport(m *message) []byte {
 	s.mu.Lock()
 	defer s.unlock()

@@ -43,7 +43,8 @@ func (o *Options) check() error {
 	return nil
 }
 
-// bucket identifies a queue. If callers supply a limit's size, all of its buckets for one key share a queue.
+// bucket identifies a queue. If callers supply a limit's size, all of its buckets for one key share
+// a queue.
 type bucket struct{ Limit, Key string }
 
 func (b bucket) hash() uint64 { return crdt.HashKey(b.Limit, b.Key) }
@@ -71,7 +72,8 @@ type prepared struct {
 
 func (p *prepared) ask() *limiter.Ask { return &p.res.Asks()[p.queued] }
 
-// prepare validates a request, and finds the limit that has its queue. For a single limit, queue may be empty.
+// prepare validates a request, and finds the limit that has its queue. For a single limit, queue
+// may be empty.
 func (s *Service) prepare(req decision.Request, queue string) (*prepared, error) {
 	p := &prepared{req: req}
 	if err := s.cfg.Decisions.Prepare(&p.req, &p.res); err != nil {
@@ -113,8 +115,8 @@ func (p *prepared) claims() (all []claim) {
 	return all
 }
 
-// policies returns the refill policies of the buckets that the request waits for. A strict limit is reported as crdt.Quorum, because it also
-// needs a majority.
+// policies returns the refill policies of the buckets that the request waits for. A strict limit is
+// reported as crdt.Quorum, because it also needs a majority.
 func (p *prepared) policies() (all []crdt.Policy) {
 	for _, c := range p.claims() {
 		switch l := c.ask.Limit; {

@@ -12,10 +12,12 @@ import (
 	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
-// looksPerTick is roughly how many queues one tick checks for tokens that arrive earlier than forecast, as after a settlement.
+// looksPerTick is roughly how many queues one tick checks for tokens that arrive earlier than
+// forecast, as after a settlement.
 const looksPerTick = 32
 
-// refundWithin is the longest expected delay between the arrival of a settlement's record and the arrival of its refund.
+// refundWithin is the longest expected delay between the arrival of a settlement's record and the
+// arrival of its refund.
 const refundWithin = time.Second
 
 // head is a job that is prepared for its turn.
@@ -26,7 +28,8 @@ type head struct {
 	isLate bool // the job retries a request whose earlier grant was not delivered in time; see late_grants.go
 }
 
-// serve executes the jobs of a queue, and the jobs of rivals that are ahead of them, for as long as there are enough tokens. Caller holds mu.
+// serve executes the jobs of a queue, and the jobs of rivals that are ahead of them, for as long as
+// there are enough tokens. Caller holds mu.
 func (s *Service) serve(q *queue, now time.Time) {
 	for s.look(q, now) {
 		next := s.nextOf(q, now)
@@ -43,7 +46,8 @@ func (s *Service) serve(q *queue, now time.Time) {
 	}
 }
 
-// look prepares the first job of a queue, schedules the next check, and reports whether the job can be granted now.
+// look prepares the first job of a queue, schedules the next check, and reports whether the job can
+// be granted now.
 func (s *Service) look(q *queue, now time.Time) bool {
 	for q.First() != nil {
 		h, waits := s.screen(q.First().Value, now)
@@ -63,15 +67,17 @@ func (s *Service) lookEvery() time.Duration {
 	return tickEvery * time.Duration(len(s.queues)/looksPerTick)
 }
 
-// mayGrant reports whether this node may grant requests. It is false while the node is starting or stopping. It is also false just after the
-// process was suspended, because the callers may have left meanwhile, or been served by another owner.
+// mayGrant reports whether this node may grant requests. It is false while the node is starting or
+// stopping. It is also false just after the process was suspended, because the callers may have
+// left meanwhile, or been served by another owner.
 func (s *Service) mayGrant() bool {
 	wasSuspended := s.ticking && time.Since(s.ticked) > renewEvery || time.Since(s.resumed) < time.Second
 	return !wasSuspended && !s.isStopping && s.hasStarted && !s.isLoading()
 }
 
-// screen prepares a queued job and reports whether it keeps waiting. If the job needs no turn, screen removes it from the queue and executes
-// it. If the job cannot get a turn before its deadline, screen removes and denies it.
+// screen prepares a queued job and reports whether it keeps waiting. If the job needs no turn,
+// screen removes it from the queue and executes it. If the job cannot get a turn before its
+// deadline, screen removes and denies it.
 func (s *Service) screen(j *job, now time.Time) (h head, waits bool) {
 	p := s.prepareHere(j.request)
 	if p == nil || !slices.ContainsFunc(j.tickets, s.canAnswer) {
@@ -126,8 +132,8 @@ func (s *Service) canAnswer(t *ticket) bool {
 	return t.id.writer == s.cfg.Writer || isMember && min(time.Since(m.HeardAt), time.Since(t.heard)) < s.cfg.Refill.Lease
 }
 
-// untilFits returns how long the first job of a queue has to wait until any pause has ended and its buckets have enough tokens, allowing for
-// the strict requests in progress.
+// untilFits returns how long the first job of a queue has to wait until any pause has ended and its
+// buckets have enough tokens, allowing for the strict requests in progress.
 func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 	wait := max(s.pausedFor(q.head.prepared, now), q.heldUntil.Sub(now))
 	for _, c := range q.head.claims {
@@ -136,8 +142,9 @@ func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 	return wait
 }
 
-// longestWait returns the index of the ask that would delay the request longest if it were first in its queue, and that delay. If atBest is
-// true, it assumes that all open reservations are refunded in full now.
+// longestWait returns the index of the ask that would delay the request longest if it were first in
+// its queue, and that delay. If atBest is true, it assumes that all open reservations are refunded
+// in full now.
 func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, longest time.Duration) {
 	at, longest = p.queued, s.pausedFor(p, now)
 	for i, a := range p.res.Asks() {
@@ -176,7 +183,8 @@ func (s *Service) expire(j *job, now time.Time) {
 	}
 }
 
-// execute carries out a job that has left its queue. Strict requests run concurrently, because each takes a round trip.
+// execute carries out a job that has left its queue. Strict requests run concurrently, because each
+// takes a round trip.
 func (s *Service) execute(h head) {
 	j, p := h.job, h.prepared
 	j.state = jobExecuting
@@ -212,7 +220,8 @@ func (s *Service) execute(h head) {
 	})
 }
 
-// executed sends a job's result to its callers. If a concurrent take got the tokens first, it puts the job back at the front of its queue instead.
+// executed sends a job's result to its callers. If a concurrent take got the tokens first, it puts
+// the job back at the front of its queue instead.
 func (s *Service) executed(j *job, p *prepared, err error) {
 	now := time.Now()
 	if err == nil && p.lostRace() && len(j.tickets) > 0 && j.queue.Push(&j.Item) {

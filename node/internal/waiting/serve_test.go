@@ -14,7 +14,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// untimedService returns a Service that ticks only when the test calls tick, so that sleeping simulates a suspended process.
+// untimedService returns a Service that ticks only when the test calls tick, so that sleeping
+// simulates a suspended process.
 func untimedService(t *testing.T) *Service {
 	clock, writer := refill.New(refill.Config{Lease: 3 * time.Second}), crdt.NewWriter("edge-1", 1)
 	view := func() *gossip.View { return &gossip.View{Self: "edge-1"} }

@@ -1,4 +1,5 @@
-// Package waiting lets takes and reservations wait for their turn in one queue per bucket, across the cluster. DESIGN.md describes the protocol.
+// Package waiting lets takes and reservations wait for their turn in one queue per bucket, across
+// the cluster. DESIGN.md describes the protocol.
 //
 //	request.go      options, and which queue a request is for
 //	caller.go       the node that has the caller's connection
@@ -99,9 +100,9 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Run fetches the pauses from the other members once the node has caught up. When ctx ends, it stops granting and denies this node's
-// callers. It then waits for the goroutines that were started on demand: the timer, calls to other members, and strict requests. Gossip must
-// run until Run returns.
+// Run fetches the pauses from the other members once the node has caught up. When ctx ends, it
+// stops granting and denies this node's callers. It then waits for the goroutines that were started
+// on demand: the timer, calls to other members, and strict requests. Gossip must run until Run returns.
 func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil && !s.cfg.Decisions.Limiter.CaughtUp() {
 		time.Sleep(tickEvery)
@@ -122,7 +123,8 @@ func (s *Service) Run(ctx context.Context) {
 	s.running.Wait()
 }
 
-// tryClose closes the service once all messages are sent, and each grant is either delivered or undone. After end, it closes it anyway.
+// tryClose closes the service once all messages are sent, and each grant is either delivered or
+// undone. After end, it closes it anyway.
 func (s *Service) tryClose(end time.Time) bool {
 	s.mu.Lock()
 	defer s.unlock()
@@ -141,7 +143,8 @@ func (s *Service) spawn(f func()) {
 	}
 }
 
-// unlock delivers the messages that were sent under mu, starts the timer if it is needed, and releases mu.
+// unlock delivers the messages that were sent under mu, starts the timer if it is needed, and
+// releases mu.
 func (s *Service) unlock() {
 	defer s.mu.Unlock()
 	for len(s.local) > 0 {

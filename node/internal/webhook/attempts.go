@@ -7,11 +7,13 @@ import (
 	"time"
 )
 
-// maxTracked is the maximum number of buckets whose failed deliveries are remembered. The events of further buckets are retried as if they were new.
+// maxTracked is the maximum number of buckets whose failed deliveries are remembered. The events of
+// further buckets are retried as if they were new.
 const maxTracked = 100_000
 
-// These are the retry delays after an event's first, second and later failures. An event is retried after earlyRetry if few other retries
-// are failing, and after backoff in any case. An outage of the receiver therefore causes few requests, and its end is noticed quickly.
+// These are the retry delays after an event's first, second and later failures. An event is retried
+// after earlyRetry if few other retries are failing, and after backoff in any case. An outage of
+// the receiver therefore causes few requests, and its end is noticed quickly.
 var (
 	earlyRetry = [...]time.Duration{time.Second, 5 * time.Second, 15 * time.Second}
 	backoff    = [...]time.Duration{15 * time.Second, 2 * time.Minute, 10 * time.Minute}
@@ -27,7 +29,8 @@ const (
 	notNow
 )
 
-// attempt is the delivery state of an event that has been sent, but is not yet recorded in its bucket's marker.
+// attempt is the delivery state of an event that has been sent, but is not yet recorded in its
+// bucket's marker.
 type attempt struct {
 	inFlight   bool
 	done       bool // delivered, or permanently rejected with status 410
@@ -55,8 +58,8 @@ type epochEvent struct {
 	event
 }
 
-// attempts holds the delivery state of events. It is safe for concurrent use, even under a shard's lock. It is kept only in memory, because
-// losing it merely causes events to be sent again.
+// attempts holds the delivery state of events. It is safe for concurrent use, even under a shard's
+// lock. It is kept only in memory, because losing it merely causes events to be sent again.
 type attempts struct {
 	mu sync.Mutex
 	of map[bucketID]map[epochEvent]attempt
@@ -77,8 +80,8 @@ func (t *attempts) set(id bucketID, e epochEvent, a attempt) {
 	t.of[id][e] = a
 }
 
-// review returns the most urgent priority among the given events of a bucket, and reports whether the bucket is tracked. It drops the state
-// of the bucket's other events, unless they are in flight.
+// review returns the most urgent priority among the given events of a bucket, and reports whether
+// the bucket is tracked. It drops the state of the bucket's other events, unless they are in flight.
 func (t *attempts) review(id bucketID, in epoch, events []event) (best priority, tracked bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +99,8 @@ func (t *attempts) review(id bucketID, in epoch, events []event) (best priority,
 	return best, true
 }
 
-// retain drops the state of all buckets that are not in keep, and of arbitrary others while there are more than maxTracked.
+// retain drops the state of all buckets that are not in keep, and of arbitrary others while there
+// are more than maxTracked.
 func (t *attempts) retain(keep map[bucketID]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

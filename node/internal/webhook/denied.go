@@ -10,9 +10,11 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// A denial does not change any bucket, so other nodes cannot see it. The node that denied the request records the denial and sends quota.denied itself.
+// A denial does not change any bucket, so other nodes cannot see it. The node that denied the
+// request records the denial and sends quota.denied itself.
 
-// maxDenials is the maximum size of denials.waiting and of denials.sent. When a map is full, a new key replaces a random one.
+// maxDenials is the maximum size of denials.waiting and of denials.sent. When a map is full, a new
+// key replaces a random one.
 const maxDenials = 10_000
 
 type denial struct {
@@ -34,8 +36,9 @@ func deniedID(l *limit.Limit, key string) bucketID {
 	return id
 }
 
-// NoteDenial records that a quota, or the spending chain that starts with it, denied a request for cost tokens while its bucket had level
-// tokens left. It does not allocate if the key already has a pending denial of at least that cost.
+// NoteDenial records that a quota, or the spending chain that starts with it, denied a request for
+// cost tokens while its bucket had level tokens left. It does not allocate if the key already has a
+// pending denial of at least that cost.
 func (s *Sender) NoteDenial(l *limit.Limit, key string, cost int64, level crdt.Milli) {
 	if s.receiver.Load() == nil || !hasEvents(l) && l.Then == "" {
 		return
@@ -44,7 +47,8 @@ func (s *Sender) NoteDenial(l *limit.Limit, key string, cost int64, level crdt.M
 	t.mu.RLock()
 	known, crowded := t.waiting[id].cost >= cost, len(t.waiting) >= maxDenials/2
 	t.mu.RUnlock()
-	// quota.denied is sent only if tokens remain. Denials by empty buckets rarely lead to an event, so they must not displace the others.
+	// quota.denied is sent only if tokens remain. Denials by empty buckets rarely lead to an event,
+	// so they must not displace the others.
 	if known || crowded && level < crdt.Token {
 		return
 	}
@@ -72,7 +76,8 @@ func (t *denials) markSent(id bucketID, e epochEvent) {
 	putBounded(t.sent, id, e)
 }
 
-// eachDenial visits the denials that have an event. It forgets the others, and the keys of erased customers and past windows.
+// eachDenial visits the denials that have an event. It forgets the others, and the keys of erased
+// customers and past windows.
 func (s *Sender) eachDenial(visit func(bucketID, *due)) {
 	t := &s.denials
 	t.mu.RLock()
@@ -91,7 +96,8 @@ func (s *Sender) eachDenial(visit func(bucketID, *due)) {
 	maps.DeleteFunc(t.sent, func(id bucketID, e epochEvent) bool { return sent[id] == e })
 }
 
-// deniedBy returns the quota of a denial, or nil if its window has ended or its customer has been erased since.
+// deniedBy returns the quota of a denial, or nil if its window has ended or its customer has been
+// erased since.
 func (s *Sender) deniedBy(id bucketID, erasedAt crdt.Stamp) *limit.Limit {
 	l := s.cfg.Limiter.Find(id.limit)
 	if l == nil || l.Shadow || deniedID(l, id.key) != id || l.Erasure(id.key).At != erasedAt {
@@ -100,8 +106,9 @@ func (s *Sender) deniedBy(id bucketID, erasedAt crdt.Stamp) *limit.Limit {
 	return l
 }
 
-// inspectDenial returns the quota.denied event for a denial if the denied cost exceeds the tokens that remain in its spending chain,
-// counting only confirmed usage. The event is sent again after a top-up, a reset or a new window of any quota in the chain.
+// inspectDenial returns the quota.denied event for a denial if the denied cost exceeds the tokens
+// that remain in its spending chain, counting only confirmed usage. The event is sent again after a
+// top-up, a reset or a new window of any quota in the chain.
 func (s *Sender) inspectDenial(id bucketID) (d due) {
 	s.denials.mu.RLock()
 	denied, sent := s.denials.waiting[id], s.denials.sent[id]

@@ -11,18 +11,20 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// event is a webhook event that is derived from a bucket's usage. A bucket records delivered events in markers, which are replicated numbers that only
-// rise. The event counts as delivered once its marker has reached the value of the mark field.
+// event is a webhook event that is derived from a bucket's usage. A bucket records delivered events
+// in markers, which are replicated numbers that only rise. The event counts as delivered once its
+// marker has reached the value of the mark field.
 type event struct {
 	marker crdt.Marker
-	// mark is the lowest usage, in tokens, that causes the event. For warn_below and denials it is the result of grossCapacity, and for
-	// MarkClosed it is the window's end in Unix seconds.
+	// mark is the lowest usage, in tokens, that causes the event. For warn_below and denials it is
+	// the result of grossCapacity, and for MarkClosed it is the window's end in Unix seconds.
 	mark    int64
 	percent uint8 // the threshold of a warn_at event, in percent
 	bought  int64 // the tokens from top-ups, including revoked ones; see grossCapacity
 }
 
-// unmarked stands for quota.denied, the one event type whose delivery is not recorded in a bucket's markers.
+// unmarked stands for quota.denied, the one event type whose delivery is not recorded in a bucket's
+// markers.
 const unmarked crdt.Marker = 0
 
 var eventTypes = map[crdt.Marker]string{
@@ -32,12 +34,14 @@ var eventTypes = map[crdt.Marker]string{
 	crdt.MarkClosed:    "quota.closed",
 }
 
-// hasEvents reports whether a limit has usage events, which is true of quotas whose window is a lifetime or lasts at least a day.
+// hasEvents reports whether a limit has usage events, which is true of quotas whose window is a
+// lifetime or lasts at least a day.
 func hasEvents(l *limit.Limit) bool {
 	return !l.InFlight && l.CountWhen == nil && (l.Window == crdt.Lifetime || l.Previous() != nil)
 }
 
-// appendThresholds appends the undelivered events of a bucket in the present window, in the order in which rising usage causes them.
+// appendThresholds appends the undelivered events of a bucket in the present window, in the order
+// in which rising usage causes them.
 func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b *crdt.Bucket, used crdt.Milli) []event {
 	capacity := l.Effective()
 	if l.Shadow || l.Unlimited || used <= 0 {
@@ -72,9 +76,11 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 	return events
 }
 
-// grossCapacity returns the values that decide whether a warn_below or quota.denied event is sent again: it is if either has risen. gross is the
-// capacity in tokens including revoked top-ups, so every purchase raises it and no revocation changes it. bought is the part of gross that comes from
-// top-ups. It is needed because after the capacity was lowered, a small purchase may leave gross below its earlier value.
+// grossCapacity returns the values that decide whether a warn_below or quota.denied event is sent
+// again: it is if either has risen. gross is the capacity in tokens including revoked top-ups, so
+// every purchase raises it and no revocation changes it. bought is the part of gross that comes
+// from top-ups. It is needed because after the capacity was lowered, a small purchase may leave
+// gross below its earlier value.
 func (s *Sender) grossCapacity(l *limit.Limit, key string) (gross, bought int64) {
 	revoked := plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
 	gross = (l.Effective() + revoked).Whole() + 1 // add 1, so that a capacity of 0 also exceeds an unset marker
@@ -95,7 +101,8 @@ type epoch struct {
 	erasedAt crdt.Stamp
 }
 
-// id returns the webhook-id of an event. All nodes, and all later releases, must compute the same ID for the same event.
+// id returns the webhook-id of an event. All nodes, and all later releases, must compute the same
+// ID for the same event.
 func (e event) id(cluster string, of bucketID, in epoch) string {
 	if e.marker == crdt.MarkClosed {
 		in = epoch{} // a window closes once, even if a node has missed a reset
@@ -133,8 +140,8 @@ type usage struct {
 	Shadow    bool      `json:"shadow,omitempty"`
 }
 
-// usageOf returns the payload data for a bucket. l is the limit of the bucket's window, including the customer's top-ups, and present is the
-// same limit in the current window.
+// usageOf returns the payload data for a bucket. l is the limit of the bucket's window, including
+// the customer's top-ups, and present is the same limit in the current window.
 func usageOf(present, l *limit.Limit, key string, used crdt.Milli) usage {
 	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Then: present.Then, Shadow: l.Shadow}
 	numbers := l

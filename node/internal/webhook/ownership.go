@@ -11,9 +11,10 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// The webhook section of the config is not replicated, so a member may lack it, or may run a release without webhooks. Keys are therefore
-// divided only among the reachable members that confirm that they send webhooks. If nodes disagree about that set of members, an event may
-// be sent twice.
+// The webhook section of the config is not replicated, so a member may lack it, or may run a
+// release without webhooks. Keys are therefore divided only among the reachable members that
+// confirm that they send webhooks. If nodes disagree about that set of members, an event may be
+// sent twice.
 
 const askTimeout = 2 * time.Second
 
@@ -27,7 +28,8 @@ func (s *Sender) Answer([]byte) ([]byte, error) {
 	return nil, nil
 }
 
-// findSenders returns the names of this node and of the members that send, in the order of the member list.
+// findSenders returns the names of this node and of the members that send, in the order of the
+// member list.
 func (s *Sender) findSenders(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

@@ -16,7 +16,8 @@ import (
 const (
 	sendFor = 10 * time.Second // a pass starts no request after this long, so that the next one finds new events
 
-	// confirmAfter is how long an event must stay due. A bucket can reach this node before the reservation or the plan that explains its usage.
+	// confirmAfter is how long an event must stay due. A bucket can reach this node before the
+	// reservation or the plan that explains its usage.
 	confirmAfter = 2 * time.Second
 
 	orderedFor  = time.Second // how long a bucket's next event, or the next pass, waits for a response
@@ -58,8 +59,8 @@ func (p *pass) run(ctx context.Context) time.Duration {
 	return time.Since(began)
 }
 
-// deliverAll sends the events of a batch until the pass's time is up. first[i] is the result of inspecting batch[i] before the confirmAfter
-// delay. The requests for one bucket start in order.
+// deliverAll sends the events of a batch until the pass's time is up. first[i] is the result of
+// inspecting batch[i] before the confirmAfter delay. The requests for one bucket start in order.
 func (p *pass) deliverAll(ctx context.Context, batch []candidate, first []due) {
 	starting, cancel := context.WithTimeout(ctx, sendFor)
 	defer cancel()
@@ -97,7 +98,8 @@ func (p *pass) selectEvents(id bucketID, d *due) (events []epochEvent) {
 	return events
 }
 
-// acquire waits until a request may start, like throttle.acquire. It also returns nil if a config change has replaced the receiver.
+// acquire waits until a request may start, like throttle.acquire. It also returns nil if a config
+// change has replaced the receiver.
 func (p *pass) acquire(ctx context.Context) (release func()) {
 	if release = p.pace.acquire(ctx); release != nil && p.receiver.Load() != p.to {
 		release()
@@ -155,8 +157,9 @@ func (p *pass) deliver(ctx context.Context, id bucketID, e epochEvent) {
 	p.markDone(id, &d)
 }
 
-// markDone raises the bucket's markers for the events that are done, and returns the number of those events. A warning's marker also covers
-// all lower thresholds, so it is raised only after the warnings for those are done.
+// markDone raises the bucket's markers for the events that are done, and returns the number of
+// those events. A warning's marker also covers all lower thresholds, so it is raised only after the
+// warnings for those are done.
 func (s *Sender) markDone(id bucketID, d *due) (done int) {
 	lacksWarning := false
 	for i, e := range d.events {

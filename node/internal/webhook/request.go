@@ -44,7 +44,8 @@ type message struct {
 	payload
 }
 
-// post sends a message once. The error contains neither the URL nor the response body, which may hold credentials.
+// post sends a message once. The error contains neither the URL nor the response body, which may
+// hold credentials.
 func post(ctx context.Context, client *http.Client, to *config.Webhook, m *message) error {
 	body, err := json.Marshal(m.payload)
 	if err != nil {
@@ -95,7 +96,8 @@ func (e statusError) Error() string {
 	return text
 }
 
-// isOverload reports whether the response means that the receiver as a whole is overloaded, rather than that one event failed.
+// isOverload reports whether the response means that the receiver as a whole is overloaded, rather
+// than that one event failed.
 func (e statusError) isOverload() bool {
 	switch e.status {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout:
@@ -134,7 +136,8 @@ func sign(keys []config.Secret, content string) string {
 	return strings.Join(signatures, " ")
 }
 
-// SendTest sends one event of the type webhook.test with made-up usage, and returns its ID. transport may be nil.
+// SendTest sends one event of the type webhook.test with made-up usage, and returns its ID.
+// transport may be nil.
 func SendTest(ctx context.Context, to *config.Webhook, transport http.RoundTripper) (id string, err error) {
 	client := newClient(transport)
 	defer client.CloseIdleConnections()

@@ -16,7 +16,8 @@ type bucketID struct {
 	denied     bool   // the ID refers to the bucket's denials, which are tracked separately from its other events
 }
 
-// candidate is a bucket that appears to have undelivered events. inspect may find none, if the usage is only estimated by open reservations.
+// candidate is a bucket that appears to have undelivered events. inspect may find none, if the
+// usage is only estimated by open reservations.
 type candidate struct {
 	bucketID
 	events int
@@ -29,7 +30,8 @@ type scanResult struct {
 	any    bool        // at least one bucket is a candidate, whichever node is responsible for it
 }
 
-// scan walks all quota buckets and denials, and returns up to size candidates that this node is responsible for.
+// scan walks all quota buckets and denials, and returns up to size candidates that this node is
+// responsible for.
 func (s *Sender) scan(size int) (found scanResult) {
 	queues, tracked := queues{}, map[bucketID]bool{}
 	offer := func(id bucketID, in epoch, events []event) {
@@ -100,8 +102,9 @@ func (q queues) batch(size int) (batch []candidate) {
 	return batch[:min(size, len(batch))]
 }
 
-// windows returns two sets of Limit.Series values, each of which identifies the buckets of one window. present has the current windows of limits that
-// send events, and closed has the previous windows for which quota.closed may be sent now.
+// windows returns two sets of Limit.Series values, each of which identifies the buckets of one
+// window. present has the current windows of limits that send events, and closed has the previous
+// windows for which quota.closed may be sent now.
 func (s *Sender) windows() (present, closed map[uint32]bool) {
 	present, closed = map[uint32]bool{}, map[uint32]bool{}
 	for _, l := range s.cfg.Limiter.InForce().All {
@@ -116,7 +119,8 @@ func (s *Sender) windows() (present, closed map[uint32]bool) {
 	return present, closed
 }
 
-// These constants define how long quota.closed is delayed, so that usage from other nodes can still arrive.
+// These constants define how long quota.closed is delayed, so that usage from other nodes can still
+// arrive.
 const (
 	closeAfter   = time.Minute      // wait after a window's end; this is the largest expected clock skew
 	exchangeTime = 30 * time.Second // wait after an unreachable member has returned
@@ -124,7 +128,8 @@ const (
 	minorityWait = 6 * time.Hour    // longer in a minority, because receivers keep the first event, and the majority's is more complete
 )
 
-// noteCompleteness sets completeAt to the current time if this node has reached all members for long enough to have all their usage.
+// noteCompleteness sets completeAt to the current time if this node has reached all members for
+// long enough to have all their usage.
 func (s *Sender) noteCompleteness() {
 	now := s.cfg.Limiter.Now()
 	if s.activeSince.IsZero() {
@@ -135,7 +140,8 @@ func (s *Sender) noteCompleteness() {
 	}
 }
 
-// mayClose reports whether the usage of a window is complete, or this node has waited long enough for the rest.
+// mayClose reports whether the usage of a window is complete, or this node has waited long enough
+// for the rest.
 func (s *Sender) mayClose(end time.Time) bool {
 	now := s.cfg.Limiter.Now()
 	waited, returning := min(now.Sub(end), now.Sub(s.activeSince)), s.cfg.Limiter.ReachedAllFor() > 0
@@ -150,8 +156,8 @@ func (s *Sender) mayClose(end time.Time) bool {
 	return waited >= minorityWait
 }
 
-// sample is a uniform random sample of bounded size (reservoir sampling). Candidates that reappear in every scan, as those with an open
-// reservation do, therefore cannot crowd out the others.
+// sample is a uniform random sample of bounded size (reservoir sampling). Candidates that reappear
+// in every scan, as those with an open reservation do, therefore cannot crowd out the others.
 type sample struct {
 	kept    []candidate
 	offered int
@@ -180,7 +186,8 @@ type due struct {
 	remaining int64 // tokens; for a denial, those of the whole chain
 }
 
-// inspect returns a bucket's undelivered events. It counts only confirmed usage, and not the estimates of open reservations.
+// inspect returns a bucket's undelivered events. It counts only confirmed usage, and not the
+// estimates of open reservations.
 func (s *Sender) inspect(id bucketID) (d due) {
 	if id.denied {
 		return s.inspectDenial(id)
@@ -204,7 +211,8 @@ func (s *Sender) inspect(id bucketID) (d due) {
 	d.epoch.resetAt = b.EpochAt()
 	used, final := s.cfg.Reservations.Confirmed(d.window, id.key)
 	switch _, hasCoordinator := s.cfg.Limiter.Coordinates(); {
-	// Without a coordinator, this node may have missed a top-up, and a warn_below event could trigger a second purchase.
+	// Without a coordinator, this node may have missed a top-up, and a warn_below event could
+	// trigger a second purchase.
 	case l.IsPresent() && l.Strict && l.WarnBelow > 0 && !hasCoordinator:
 	case l.IsPresent():
 		d.events = s.appendThresholds(nil, l, id.key, &b, min(used, b.Used())) // a reset may have come between the two reads
@@ -229,9 +237,10 @@ func (d *due) describe(e event) usage {
 	return u
 }
 
-// markAfter returns the value that the bucket's marker, its record of delivered events, gets after event i has been delivered. For the last warn_at
-// event of a lifetime quota, that value covers all usage so far. Otherwise each purchase would raise the threshold to a value that the existing usage
-// already exceeds, and cause another warning.
+// markAfter returns the value that the bucket's marker, its record of delivered events, gets after
+// event i has been delivered. For the last warn_at event of a lifetime quota, that value covers all
+// usage so far. Otherwise each purchase would raise the threshold to a value that the existing
+// usage already exceeds, and cause another warning.
 func (d *due) markAfter(i int) int64 {
 	e := d.events[i]
 	if isLast := i+1 == len(d.events) || d.events[i+1].percent == 0; isLast && e.percent > 0 && d.window.Window == crdt.Lifetime {

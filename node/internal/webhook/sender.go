@@ -1,7 +1,8 @@
 // Package webhook sends usage events: quota.warning, quota.exhausted, quota.denied and quota.closed.
 //
-// Events are derived from state. A node compares the usage in each bucket with the bucket's replicated markers (crdt.Marker), and raises a marker
-// after a 2xx response. So allowed takes do no work for webhooks, and there is no outbox that a crash could lose. Delivery is at least once.
+// Events are derived from state. A node compares the usage in each bucket with the bucket's
+// replicated markers (crdt.Marker), and raises a marker after a 2xx response. So allowed takes do
+// no work for webhooks, and there is no outbox that a crash could lose. Delivery is at least once.
 //
 //	sender.go     the main loop
 //	pass.go       sending a batch, and raising markers
@@ -50,7 +51,8 @@ type Config struct {
 	Log           *slog.Logger
 }
 
-// Sender delivers the events of the keys that its node owns. It does nothing until Configure gives it a receiver.
+// Sender delivers the events of the keys that its node owns. It does nothing until Configure gives
+// it a receiver.
 type Sender struct {
 	cfg      Config
 	client   *http.Client
@@ -97,8 +99,8 @@ func (s *Sender) Metrics() []prometheus.Collector {
 // Configure sets the receiver, which the caller must not change afterwards. nil turns webhooks off.
 func (s *Sender) Configure(receiver *config.Webhook) { s.receiver.Store(receiver) }
 
-// isActive reports whether this node sends webhooks. It is false without a receiver, and while the node is starting and may lack markers,
-// plans and reservations.
+// isActive reports whether this node sends webhooks. It is false without a receiver, and while the
+// node is starting and may lack markers, plans and reservations.
 func (s *Sender) isActive() bool {
 	return s.receiver.Load() != nil && s.cfg.Limiter.CaughtUp() && s.cfg.Limiter.KnowsTime()
 }

@@ -12,8 +12,9 @@ import (
 const (
 	maxInFlight = 16
 
-	// hangsAfter is how long a new request waits for a free slot. After that, the requests in flight are considered hung and no longer count
-	// toward maxInFlight, unless the receiver has recently needed that long for a successful response.
+	// hangsAfter is how long a new request waits for a free slot. After that, the requests in
+	// flight are considered hung and no longer count toward maxInFlight, unless the receiver has
+	// recently needed that long for a successful response.
 	hangsAfter = 2 * time.Second
 	slowFor    = time.Minute // how long a slow response is remembered
 
@@ -40,7 +41,8 @@ func newThrottle(maxRate float64) *throttle {
 	return &throttle{maxRate: maxRate, reducedTo: maxRate, turn: make(chan struct{}, 1), slots: make(chan struct{}, maxInFlight)}
 }
 
-// acquire waits until a request may start, and returns the function that frees its slot. It returns nil if ctx ends first.
+// acquire waits until a request may start, and returns the function that frees its slot. It returns
+// nil if ctx ends first.
 func (t *throttle) acquire(ctx context.Context) (release func()) {
 	t.turn <- struct{}{}
 	defer func() { <-t.turn }()
@@ -100,7 +102,8 @@ func (t *throttle) rate(now time.Time) float64 {
 	return min(t.maxRate, t.reducedTo*math.Exp2(float64(now.Sub(t.reducedAt))/float64(doublesEvery)))
 }
 
-// observe adapts the throttle to the result of a request. An overload response halves the rate, but only once for requests that were in flight together.
+// observe adapts the throttle to the result of a request. An overload response halves the rate, but
+// only once for requests that were in flight together.
 func (t *throttle) observe(started time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,4 +1,5 @@
-// Package cause names the errors of stores that package snapshot treats differently from a failure. Stores wrap them in a persist.Error.
+// Package cause names the errors of stores that package snapshot treats differently from a failure.
+// Stores wrap them in a persist.Error.
 package cause
 
 import "errors"

@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// WithMemory creates a child of the test's memory cgroup, and returns a shell command that moves its shell there. The cgroup is removed when
-// the test ends, so create it before its processes. The result is false where none can be created, as with cgroup v2.
+// WithMemory creates a child of the test's memory cgroup, and returns a shell command that moves
+// its shell there. The cgroup is removed when the test ends, so create it before its processes. The
+// result is false where none can be created, as with cgroup v2.
 func WithMemory(t testing.TB, bytes int) (enter string, ok bool) {
 	t.Helper()
 	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, nothing matches

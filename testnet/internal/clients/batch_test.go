@@ -30,14 +30,16 @@ groups:
   llm: [provider, own]
 `
 
-// batch holds a client driver that is limited to 256 open files, and a node that the driver calls without a proxy.
+// batch holds a client driver that is limited to 256 open files, and a node that the driver calls
+// without a proxy.
 type batch struct {
 	*driver
 	t    *testing.T
 	node *process.Node
 }
 
-// eachBatch runs a subtest for one driver after the other. The limit named batch has the given capacity.
+// eachBatch runs a subtest for one driver after the other. The limit named batch has the given
+// capacity.
 func eachBatch(t *testing.T, capacity func(driver string) int, test func(t *testing.T, b *batch, capacity int)) {
 	tier.Integration(t)
 	for name, command := range drivers {
@@ -62,13 +64,15 @@ func (b *batch) call(line, want object) object {
 	return got
 }
 
-// start makes the driver run jobs in the background. Each job makes a reservation, and may wait an hour for its turn.
+// start makes the driver run jobs in the background. Each job makes a reservation, and may wait an
+// hour for its turn.
 func (b *batch) start(line object) {
 	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 3_600_000, 600_000
 	b.call(line, nil)
 }
 
-// awaitEnded waits until the given number of jobs have ended, and returns the labels of those that were served. None may have failed.
+// awaitEnded waits until the given number of jobs have ended, and returns the labels of those that
+// were served. None may have failed.
 func (b *batch) awaitEnded(jobs int) (served []string) {
 	b.t.Helper()
 	var got object
@@ -112,8 +116,8 @@ func TestABatchOf10000WaitsInTheClient(t *testing.T) {
 	runBatch(t, 10_000, 2_000)
 }
 
-// runBatch queues jobs for 50 tenants while the test holds all tokens, and then an urgent job. A blocking client needs a thread for each job, so it gets
-// its own count, the parameter threads.
+// runBatch queues jobs for 50 tenants while the test holds all tokens, and then an urgent job. A
+// blocking client needs a thread for each job, so it gets its own count, the parameter threads.
 func runBatch(t *testing.T, jobs, threads int) {
 	const tenants, further = 50, 24
 	capacity := func(driver string) int {
@@ -158,7 +162,8 @@ func TestATenantsOwnSlotKeepsItsOrderAndHoldsUpNobodyElse(t *testing.T) {
 		release := b.hold("own/acme", 1)
 		want := []string{"other", "0"}
 		start("acme", "0")
-		// Until a client has seen a denial, it opens several waits at once, which can reach the node in any order.
+		// Until a client has seen a denial, it opens several waits at once, which can reach the
+		// node in any order.
 		b.node.Eventually(patience, "the first job is repeated", func() bool {
 			return b.node.Metric(`openclaw_wait_duration_seconds_count{bucket="provider",outcome="denied"}`) >= 2
 		})

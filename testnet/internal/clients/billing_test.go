@@ -34,8 +34,9 @@ type ledger struct {
 	used map[string]float64 // by LIMIT/KEY
 }
 
-// All clients take, charge and reserve while nodes are killed, paused and cut off. Afterwards, every node has exactly what they have used.
-// By default, each fault hits the coordinator once. OPENCLAW_LONG=1 has twelve faults, also of other nodes, and at least 10,000 served calls.
+// All clients take, charge and reserve while nodes are killed, paused and cut off. Afterwards,
+// every node has exactly what they have used. By default, each fault hits the coordinator once.
+// OPENCLAW_LONG=1 has twelve faults, also of other nodes, and at least 10,000 served calls.
 func TestStrictBalancesAreExactAfterFaults(t *testing.T) {
 	faults, callsPerFault := 3, int64(200)
 	if seeds.Long() {
@@ -119,7 +120,8 @@ func coordinatorOf(nodes []*process.Node) (at int) {
 	return at
 }
 
-// use makes a random call, or a few parallel takes. Most keys name the caller and the operation, so that a mismatch shows its cause.
+// use makes a random call, or a few parallel takes. Most keys name the caller and the operation, so
+// that a mismatch shows its cause.
 func (l *ledger) use(t *testing.T, d *driver, caller string, random *rand.Rand) {
 	do := func(line object) object {
 		d.send(t, line)

@@ -83,7 +83,8 @@ type step struct {
 	Requests map[string][]any // by endpoint, or "" for all: how many requests each proxy has seen; see matches
 	Skipped  []int            // the most requests that each proxy has seen, apart from one probe per skipFor
 
-	// The usage and the reserved amounts that the nodes must eventually report for the scenario's key, by limit. Counted excludes what is reserved.
+	// The usage and the reserved amounts that the nodes must eventually report for the scenario's
+	// key, by limit. Counted excludes what is reserved.
 	Counted, Reserved object
 }
 
@@ -126,7 +127,8 @@ func TestClients(t *testing.T) {
 	t.Run("killed node", func(t *testing.T) { loseNode(t, nodes, (*process.Node).Kill) })
 }
 
-// reserveWhileFrozen makes a reservation whose first attempt reaches a paused node. After that node resumes, no tokens may stay reserved.
+// reserveWhileFrozen makes a reservation whose first attempt reaches a paused node. After that node
+// resumes, no tokens may stay reserved.
 func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
 	d, key := startDriver(t, drivers["go"], nodes), newKey()
 	defer d.stop(t)
@@ -162,7 +164,8 @@ func startCluster(t *testing.T, config string) (nodes []*process.Node) {
 	return nodes
 }
 
-// eachDriver runs a subtest for every driver at once. t.Parallel would run only as many as there are CPUs.
+// eachDriver runs a subtest for every driver at once. t.Parallel would run only as many as there
+// are CPUs.
 func eachDriver(t *testing.T, test func(t *testing.T, command []string)) {
 	var wg sync.WaitGroup
 	for name, command := range drivers {
@@ -293,8 +296,9 @@ func block(t *testing.T, n *process.Node, key string) {
 	}
 }
 
-// loseNode stops the first node of every client while all of them are under load, and returns that node. No take may fail, and a strict limit
-// must hold exactly. The node is not the coordinator, whose loss would deny the rest of the load as undecided.
+// loseNode stops the first node of every client while all of them are under load, and returns that
+// node. No take may fail, and a strict limit must hold exactly. The node is not the coordinator,
+// whose loss would deny the rest of the load as undecided.
 func loseNode(t *testing.T, nodes []*process.Node, lose func(*process.Node)) *process.Node {
 	const count, concurrency, capacity, before = 200, 8, 100.0, 20
 	var cluster api.Cluster

@@ -1,4 +1,5 @@
-// Package clients has only tests. They play node/client/testdata/scenarios.json and readiness.json with the Go, JavaScript and Python clients.
+// Package clients has only tests. They play node/client/testdata/scenarios.json and readiness.json
+// with the Go, JavaScript and Python clients.
 //
 //	test ── JSON lines ──▶ driver ─▶ client ─▶ three proxies ─▶ three nodes
 //	  └────── injects faults and counts requests ──┘
@@ -11,14 +12,16 @@
 //
 // # Scenarios
 //
-// A scenario has a name, overrides for the fields of new (with "nodes" as a number), and steps. The type step describes a step, and the type
-// fault lists the faults. In a call, $K stands for a key that no other run uses.
+// A scenario has a name, overrides for the fields of new (with "nodes" as a number), and steps. The
+// type step describes a step, and the type fault lists the faults. In a call, $K stands for a key
+// that no other run uses.
 package clients
 
 // The protocol of the drivers
 //
-// A driver translates calls and has no logic of its own. It reads one JSON object per line from stdin, and prints one for each.
-// It handles the next line only after the reply. The driver exits at the end of its input. "op" selects the call:
+// A driver translates calls and has no logic of its own. It reads one JSON object per line from
+// stdin, and prints one for each. It handles the next line only after the reply. The driver exits
+// at the end of its input. "op" selects the call:
 //
 //	op       other fields                                  reply
 //	new      nodes, timeout_ms, on_failure, token, ca      {}
@@ -47,24 +50,29 @@ package clients
 //
 // A reply may have more fields. A field that is missing or null equals false, 0 and "".
 //
-// new replaces the client. nodes is a list of URLs, and on_failure is "open" or "closed". Without token, or with a
-// timeout_ms of 0, the client uses its default. ca is the file of the only certificate authority to trust. The client logs to stderr.
+// new replaces the client. nodes is a list of URLs, and on_failure is "open" or "closed". Without
+// token, or with a timeout_ms of 0, the client uses its default. ca is the file of the only
+// certificate authority to trust. The client logs to stderr.
 //
-// wait gives up after deadline_ms. If cancel_ms is given, the driver cancels the wait after that time. A driver whose client
-// cannot cancel replies {"error": "canceled"} without making the call.
+// wait gives up after deadline_ms. If cancel_ms is given, the driver cancels the wait after that
+// time. A driver whose client cannot cancel replies {"error": "canceled"} without making the call.
 //
-// load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
-// With queue (an object with limit, tenant and priority) and deadline_ms, it makes waits instead.
-// With per_second, it starts take i at i/per_second seconds, however many are in progress; a blocking client uses up to 1,000 threads.
-// The reply then also has slowest_ms, the duration of the slowest take.
+// load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a
+// degraded result only to "degraded". With queue (an object with limit, tenant and priority) and
+// deadline_ms, it makes waits instead. With per_second, it starts take i at i/per_second seconds,
+// however many are in progress; a blocking client uses up to 1,000 threads. The reply then also has
+// slowest_ms, the duration of the slowest take.
 //
-// start begins count reservation scopes in the background, each of which works for work_ms. They are in the client's queue before the next
-// line is handled. progress lists the labels of those that were allowed so far, in order, and counts the others and those that have ended.
+// start begins count reservation scopes in the background, each of which works for work_ms. They
+// are in the client's queue before the next line is handled. progress lists the labels of those
+// that were allowed so far, in order, and counts the others and those that have ended.
 //
-// reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope before it replies. Otherwise it replies from
-// inside the scope and stays there, while renewals run in the background, to read report lines and then one exit line.
-// report gives the total usage so far. exit leaves the scope as how says: "return", "throw" (an exception or panic) or "cancel"
-// (cancellation, or else like "throw"). The driver catches what it threw, and replies after the scope has ended.
+// reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope
+// before it replies. Otherwise it replies from inside the scope and stays there, while renewals run
+// in the background, to read report lines and then one exit line. report gives the total usage so
+// far. exit leaves the scope as how says: "return", "throw" (an exception or panic) or "cancel"
+// (cancellation, or else like "throw"). The driver catches what it threw, and replies after the
+// scope has ended.
 //
 // A call that fails replies {"error": KIND, "message": "..."}:
 //

@@ -21,7 +21,8 @@ var drivers = map[string][]string{
 	"python-async": {python, "python/tests/driver.py", "async"},
 }
 
-// python is the interpreter that has Debian's packages. If it cannot run the client, it is empty, and its drivers are skipped.
+// python is the interpreter that has Debian's packages. If it cannot run the client, it is empty,
+// and its drivers are skipped.
 var python = func() string {
 	if exec.Command("/usr/bin/python3", "-c", "import aiohttp; from typing import Self").Run() != nil {
 		return ""
@@ -81,7 +82,8 @@ func (d *driver) stop(t *testing.T) {
 	}
 }
 
-// connect replaces the proxies and makes the driver create a client. The parameter options overrides the default fields of the driver's "new" operation.
+// connect replaces the proxies and makes the driver create a client. The parameter options
+// overrides the default fields of the driver's "new" operation.
 func (d *driver) connect(t *testing.T, options object) {
 	line := object{"op": "new", "timeout_ms": 20_000, "on_failure": "open"}
 	var urls []string
@@ -129,7 +131,8 @@ func expect(t *testing.T, what string, got, want object) {
 	}
 }
 
-// matches compares JSON values. An object may have more fields than wanted, and [least, most] is a range.
+// matches compares JSON values. An object may have more fields than wanted, and [least, most] is a
+// range.
 func matches(got, want any) bool {
 	switch want := want.(type) {
 	case object:

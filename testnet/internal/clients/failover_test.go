@@ -19,7 +19,8 @@ const (
 	visitEvery = time.Second / 6 // 60% of the limit "rate"
 	quota      = 100_000
 
-	// The capacity of "rate" lasts for the seconds in which a node that is cut off still reports that it is ready.
+	// The capacity of "rate" lasts for the seconds in which a node that is cut off still reports
+	// that it is ready.
 	failoverConfig = `
 version: 1
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
@@ -32,7 +33,8 @@ limits:
 `
 )
 
-// startOnNetwork starts three nodes, on which the customer "blocked" is blocked. It returns functions that cut off the first one, and repair that.
+// startOnNetwork starts three nodes, on which the customer "blocked" is blocked. It returns
+// functions that cut off the first one, and repair that.
 func startOnNetwork(t *testing.T, binary string) (nodes []*process.Node, cut, heal func()) {
 	tier.Integration(t)
 	network := process.NewNetwork(t, 3)

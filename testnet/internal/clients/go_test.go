@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/node/client"
 )
 
-// goDriver is the driver of the Go client. The test binary runs it instead of the tests if its argument is goDriverArg.
+// goDriver is the driver of the Go client. The test binary runs it instead of the tests if its
+// argument is goDriverArg.
 type goDriver struct {
 	in     *json.Decoder
 	out    *json.Encoder
@@ -179,7 +180,8 @@ func (c watchedContext) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// runScope calls queued once the job has its position in the client. The client first calls Done after that, when it is about to block.
+// runScope calls queued once the job has its position in the client. The client first calls Done
+// after that, when it is about to block.
 func (d *goDriver) runScope(l goLine, queued func()) {
 	defer queued()
 	decision, err := d.client.WithReservation(watchedContext{context.Background(), queued}, l.Request, l.TTL.duration(), func(*client.Scope) error {

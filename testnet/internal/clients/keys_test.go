@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// waitForKeys makes the driver start a job for each of that many keys, whose tokens the test holds. These jobs take all places for their priority.
+// waitForKeys makes the driver start a job for each of that many keys, whose tokens the test holds.
+// These jobs take all places for their priority.
 func (b *batch) waitForKeys(keys, capacity int) {
 	const places, atOnce = 56, 50
 	for first := 0; first < keys; first += atOnce { // one round trip at a time would take minutes
@@ -56,7 +57,8 @@ func runBesideOtherKeys(t *testing.T, keys int) {
 			b.call(object{"op": "exit", "how": "return"}, nil)
 		}
 
-		// Jobs behind others in a line are served as far as the tokens reach, however short their deadline is.
+		// Jobs behind others in a line are served as far as the tokens reach, however short their
+		// deadline is.
 		line := object{"op": "load", "limit": "batch", "key": "line", "count": 30, "concurrency": 30, "queue": object{}, "deadline_ms": 1}
 		b.call(line, object{"allowed": 10.0, "denied": 20.0, "degraded": 0.0})
 
@@ -88,7 +90,8 @@ func TestAJobWithoutAPlaceKeepsItsTurn(t *testing.T) {
 	})
 }
 
-// withAndWithoutOtherKeys runs a test twice with each driver: while places are free, and after other keys have taken them all.
+// withAndWithoutOtherKeys runs a test twice with each driver: while places are free, and after
+// other keys have taken them all.
 func withAndWithoutOtherKeys(t *testing.T, test func(b *batch, key string)) {
 	eachBatch(t, func(string) int { return 10 }, func(_ *testing.T, b *batch, capacity int) {
 		test(b, "alone")

@@ -17,7 +17,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// A fault is what a proxy does with requests. "drop renew" applies drop to renewals only, and "" forwards everything.
+// A fault is what a proxy does with requests. "drop renew" applies drop to renewals only, and ""
+// forwards everything.
 type fault string
 
 const (
@@ -131,7 +132,8 @@ func (p *proxy) holdAfter(n int, hold <-chan struct{}) {
 	p.pass, p.hold = n, hold
 }
 
-// note counts a request, and returns the fault to apply to it. If the request must be held, it also returns the channel to wait for.
+// note counts a request, and returns the fault to apply to it. If the request must be held, it also
+// returns the channel to wait for.
 func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	endpoint, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 	p.mu.Lock()
@@ -224,7 +226,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fail responds with an error. Unless the proxy rewords errors, it has neither code nor reason, as from an older node, so the client must read its words.
+// fail responds with an error. Unless the proxy rewords errors, it has neither code nor reason, as
+// from an older node, so the client must read its words.
 func (p *proxy) fail(w http.ResponseWriter, code api.Code, problem api.Problem) {
 	if p.rewords {
 		problem.Code = code

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// Each client, set to fail open, has waiters on the node that owns the queue, which must fail over to another node. It also has waiters on another
-// node, which must join the queue of the new owner.
+// Each client, set to fail open, has waiters on the node that owns the queue, which must fail over
+// to another node. It also has waiters on another node, which must join the queue of the new owner.
 func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 	const waiters, deadline, beforeCrash = 6, 12 * time.Second, time.Second
 	nodes, key := startCluster(t, config), newKey()
@@ -78,7 +78,8 @@ func queuedLoad(key, tenant string, waiters int, deadline time.Duration) object 
 
 func ownsQueue(n *process.Node) bool { return n.Metric("openclaw_wait_queues") > 0 }
 
-// findOwner fills a key's queue to see which node has it. The waiters leave when their driver is stopped.
+// findOwner fills a key's queue to see which node has it. The waiters leave when their driver is
+// stopped.
 func findOwner(t *testing.T, nodes []*process.Node, key string) *process.Node {
 	for _, n := range nodes {
 		n.Eventually(patience, "it knows all voters", func() bool { return n.Metric("openclaw_strict_voters") == 3 })

@@ -121,7 +121,8 @@ func TestVotesCountOnceAcrossAPartition(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		for round, faults := range [][]fault{{}, {refuse}, {drop}, {gateway, drop}, {refuse, drop}} {
 			for i := range 14 {
-				// A rater changes a vote only on nodes that have the earlier one. Otherwise, their clocks would decide.
+				// A rater changes a vote only on nodes that have the earlier one. Otherwise, their
+				// clocks would decide.
 				rater := fmt.Sprint(v.t.Name(), "/Zoë/", round)
 				subject := subjects[i%len(subjects)]
 				vote := random.IntN(3) - 1
@@ -192,7 +193,8 @@ func (v voter) checkRetries() {
 		v.equal(fmt.Sprint("votes with ", c.faults), column(v.call("ratings", object{"subjects": []string{subject}}, nil), "up"), []any{c.up})
 	}
 
-	// A node can withdraw an anonymous vote only by its key, so this shows that the client generates none.
+	// A node can withdraw an anonymous vote only by its key, so this shows that the client
+	// generates none.
 	v.call("vote", object{"subject": "latte", "vote": 0, "client_address": newAddress()}, object{"error": "invalid"})
 }
 
@@ -219,7 +221,8 @@ func (v voter) checkDenials(n *process.Node) {
 	v.call("take", object{"limit": "votes", "key": newKey()}, object{"allowed": true, "degraded": false})
 }
 
-// rankLongSubjects creates a full page of subjects that JSON expands sixfold, and one more that ranks last.
+// rankLongSubjects creates a full page of subjects that JSON expands sixfold, and one more that
+// ranks last.
 func rankLongSubjects(t *testing.T, n *process.Node) (subjects []any) {
 	for i := range 1001 {
 		subject := fmt.Sprintf("é &%04d%s", i, strings.Repeat("\x01", 247))

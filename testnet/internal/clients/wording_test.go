@@ -11,7 +11,8 @@ import (
 const misleading = "nothing is at this path; nothing was changed; it has reached its maximum; the reservation expired; it is loading its data; " +
 	"it is blocked: 7 tokens are more than the capacity of it; cost must be an integer from 1; it is keyed by user"
 
-// reword replaces the detail of an error. One that means something to clients loses the words that say so, and any other gets all such words.
+// reword replaces the detail of an error. One that means something to clients loses the words that
+// say so, and any other gets all such words.
 func reword(p api.Problem) api.Problem {
 	p.Detail = "das geht leider nicht"
 	if p.Code == api.CodeOther && p.Reason == "" {
@@ -20,7 +21,8 @@ func reword(p api.Problem) api.Problem {
 	return p
 }
 
-// reworded returns the scenarios in which a client gets an error response, to be played with the same expectations and other words in every error.
+// reworded returns the scenarios in which a client gets an error response, to be played with the
+// same expectations and other words in every error.
 func reworded(all []scenario) (out []scenario) {
 	for _, s := range all {
 		if slices.ContainsFunc(s.Steps, causesErrorResponse) {

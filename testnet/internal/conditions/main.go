@@ -1,4 +1,5 @@
-// Command conditions reports hard-to-read statements in the Go files that it is given. It has the rules that golangci-lint cannot express:
+// Command conditions reports hard-to-read statements in the Go files that it is given. It has the
+// rules that golangci-lint cannot express:
 //
 //   - The header of an if or switch statement assigns only a value that the statement tests.
 //   - A boolean expression has at most four terms.
@@ -69,7 +70,8 @@ func check(path string, source any) ([]string, error) {
 	return findings, nil
 }
 
-// header returns the first statement in the header of an if or switch statement, and what that statement tests.
+// header returns the first statement in the header of an if or switch statement, and what that
+// statement tests.
 func header(node ast.Node) (init ast.Stmt, tested []ast.Node) {
 	switch s := node.(type) {
 	case *ast.IfStmt:
@@ -110,7 +112,8 @@ func assignsAny(init ast.Stmt, tested []ast.Node) bool {
 	return false
 }
 
-// countTerms returns the number of operands that && and || join in e, and adds those operators to counted.
+// countTerms returns the number of operands that && and || join in e, and adds those operators to
+// counted.
 func countTerms(e ast.Expr, counted map[ast.Expr]bool) int {
 	switch e := ast.Unparen(e).(type) {
 	case *ast.UnaryExpr:

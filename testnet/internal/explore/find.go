@@ -21,11 +21,13 @@ type listedPackage struct {
 	GoFiles, TestGoFiles, XTestGoFiles []string
 }
 
-// A symbol is a function, a method or a variable at the top level of a package or its tests. Methods are known only by their names.
+// A symbol is a function, a method or a variable at the top level of a package or its tests.
+// Methods are known only by their names.
 type symbol struct{ importPath, name string }
 
-// findTests returns the tests that refer to seeds.List, directly or through other symbols of the module. It reads only the source, which is
-// much faster than compiling and running all tests. Those that use virtual time and need no other program are exact.
+// findTests returns the tests that refer to seeds.List, directly or through other symbols of the
+// module. It reads only the source, which is much faster than compiling and running all tests.
+// Those that use virtual time and need no other program are exact.
 func findTests(ctx context.Context, module string) ([]*test, error) {
 	packages, err := listPackages(ctx, module)
 	if err != nil {
@@ -107,7 +109,8 @@ func addUses(users map[symbol][]symbol, importPath string, file *ast.File) {
 	})
 }
 
-// mentions returns the symbols that a declaration may refer to. The map imports has the paths of its file's imports by their names.
+// mentions returns the symbols that a declaration may refer to. The map imports has the paths of
+// its file's imports by their names.
 func mentions(declaration ast.Node, importPath string, imports map[string]string) (symbols []symbol) {
 	ast.Inspect(declaration, func(n ast.Node) bool {
 		switch n := n.(type) {

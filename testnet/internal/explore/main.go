@@ -1,14 +1,17 @@
-// Explore plays the randomized tests on new seeds, on all cores, until the time is up. bash testnet/test.sh explore runs it.
+// Explore plays the randomized tests on new seeds, on all cores, until the time is up. bash
+// testnet/test.sh explore runs it.
 //
 //	explore explore [MINUTES [PATTERN]]
 //	explore replay SEED PACKAGE TEST
 //	explore pairs [PAIRS [PATTERN]]
 //
-// It finds the tests that get their seeds from package seeds, or those of them whose package or name matches the regular expression. Each run
-// is one process with one seed, so that a panic or a deadlock ends only that run. All tests get about the same share of the time.
+// It finds the tests that get their seeds from package seeds, or those of them whose package or
+// name matches the regular expression. Each run is one process with one seed, so that a panic or a
+// deadlock ends only that run. All tests get about the same share of the time.
 //
-// It ends with each test's counts, and lists the tests that lacked a tool or time. It fails if a history has failed, or if none was played. A history
-// that hangs fails after 10 minutes, and a test stops after 100 failures.
+// It ends with each test's counts, and lists the tests that lacked a tool or time. It fails if a
+// history has failed, or if none was played. A history that hangs fails after 10 minutes, and a
+// test stops after 100 failures.
 //
 // Tests in virtual time are built with an overlay for Go's runtime, under which a seed fixes the
 // whole history; see overlay.go. The command replay repeats such a history, and pairs checks that
@@ -151,7 +154,8 @@ func prepare(ctx context.Context, module string, out io.Writer, selects func(*te
 	return tests, scratch, compile(ctx, tests, scratch, overlay, out)
 }
 
-// explore returns an error if a history failed, or if none was played. If ctx ends early, it reports the histories up to then.
+// explore returns an error if a history failed, or if none was played. If ctx ends early, it
+// reports the histories up to then.
 func explore(ctx context.Context, o options, out io.Writer) error {
 	tests, scratch, err := prepare(ctx, o.module, out, o.selects)
 	defer os.RemoveAll(scratch)

@@ -119,8 +119,8 @@ var (
 	verdictLine = regexp.MustCompile(`^ *--- (PASS|FAIL|SKIP): (\S+)`)
 )
 
-// outcome is what the output of go test -v says about the histories of a run. A history is a subtest of seeds.Run. In a test that has none,
-// it is the whole run.
+// outcome is what the output of go test -v says about the histories of a run. A history is a
+// subtest of seeds.Run. In a test that has none, it is the whole run.
 type outcome struct {
 	passed, failed []string          // subtests of seeds.Run
 	anyPassed      bool              // a test without subtests has passed

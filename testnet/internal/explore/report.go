@@ -29,7 +29,8 @@ func (s *schedule) totals() (tests, played, failed int) {
 	return tests, played, failed
 }
 
-// report prints the summary after run has returned. It returns an error if a history has failed, or if none was played.
+// report prints the summary after run has returned. It returns an error if a history has failed, or
+// if none was played.
 func (s *schedule) report() error {
 	var failures []string
 	table := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)

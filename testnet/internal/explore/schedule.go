@@ -17,10 +17,12 @@ const (
 	progressEvery = 15 * time.Second
 	maxFailures   = 100 // of one test, which then stops. A broken test could otherwise fill the disk with logs.
 
-	// surcharge is added to the time of each history. Tests whose histories take milliseconds would otherwise get a quarter of all time.
+	// surcharge is added to the time of each history. Tests whose histories take milliseconds would
+	// otherwise get a quarter of all time.
 	surcharge = 250 * time.Millisecond
 
-	// Smaller seeds are left to the fixed lists. Larger ones would be hard to read, and overflow the arithmetic of some tests.
+	// Smaller seeds are left to the fixed lists. Larger ones would be hard to read, and overflow
+	// the arithmetic of some tests.
 	minSeed, maxSeed = 1_000_000, 1_000_000_000
 )
 
@@ -99,8 +101,9 @@ func (s *schedule) work(ctx context.Context) {
 	}
 }
 
-// next returns a run of the test that has had the least time. Tests that are running come last, because their time is not known yet.
-// Ties are broken at random, so that short explorations do not all leave out the same tests.
+// next returns a run of the test that has had the least time. Tests that are running come last,
+// because their time is not known yet. Ties are broken at random, so that short explorations do not
+// all leave out the same tests.
 func (s *schedule) next() (r run, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,8 +191,8 @@ func (s *schedule) record(r run, output string, err error, took time.Duration) {
 	t.retired = t.played == 0 && !hasUntried || len(t.failures) >= maxFailures
 }
 
-// saveLog keeps the output of a failed run, because a failure that depends on the order of goroutines may be hard to repeat. It returns the
-// file's name, or the reason why there is none.
+// saveLog keeps the output of a failed run, because a failure that depends on the order of
+// goroutines may be hard to repeat. It returns the file's name, or the reason why there is none.
 func (s *schedule) saveLog(r run, output string) string {
 	var err error
 	if s.logs == "" {

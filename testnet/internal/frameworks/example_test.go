@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// example has the limits and scenarios that cmd/openclaw-edge also plays behind the shipped proxy files.
+// example has the limits and scenarios that cmd/openclaw-edge also plays behind the shipped proxy
+// files.
 type example struct {
 	Limits    []string
 	Scenarios []scenario
@@ -21,7 +22,8 @@ func readExample(t *testing.T) (e example) {
 	return e
 }
 
-// withExample adds the limits of the example to a config. They hardly refill, so that the results do not depend on the time.
+// withExample adds the limits of the example to a config. They hardly refill, so that the results
+// do not depend on the time.
 func withExample(t *testing.T, config string) string {
 	added := "  - " + strings.Join(readExample(t).Limits, "\n  - ") + "\n"
 	added = regexp.MustCompile(`window: minute|refill_rate: [^,}]+`).ReplaceAllString(added, "refill_rate: 1/d")

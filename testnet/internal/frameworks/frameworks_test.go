@@ -87,8 +87,8 @@ type scenario struct {
 	Steps        []step
 }
 
-// A step sends one request for each wanted status. In headers, $K and $N are a key and a number that no other run uses.
-// $T is a new JWT whose subject is that key, and $F a forged one.
+// A step sends one request for each wanted status. In headers, $K and $N are a key and a number
+// that no other run uses. $T is a new JWT whose subject is that key, and $F a forged one.
 type step struct {
 	Path     string
 	Headers  map[string]string
@@ -133,7 +133,8 @@ func TestMiddleware(t *testing.T) {
 					t.Run(s.Name, func(t *testing.T) { play(t, a, s, flavor != "embedded", n) })
 				}
 			}
-			// One extra warning is allowed: checkClients forges X-Forwarded-For from a private address, which the middleware reports as an untrusted proxy.
+			// One extra warning is allowed: checkClients forges X-Forwarded-For from a private
+			// address, which the middleware reports as an untrusted proxy.
 			if log := a.log.String(); strings.Count(log, "\n") != 1+min(1, strings.Count(log, "their proxy is not trusted")) {
 				t.Errorf("want one warning in the log:\n%s", log)
 			}
@@ -155,7 +156,8 @@ func startNode(t *testing.T) *process.Node {
 	return n
 }
 
-// checkClients checks that each client has its own bucket of 2 tokens, whatever it sends in X-Forwarded-For.
+// checkClients checks that each client has its own bucket of 2 tokens, whatever it sends in
+// X-Forwarded-For.
 func checkClients(t *testing.T, addr, path string) {
 	for range 2 {
 		v, forged := newVisitor(addr), newVisitor(addr)
@@ -297,7 +299,8 @@ func (v *visitor) get(t *testing.T, path string, headers map[string]string) (r r
 	return response{resp.StatusCode, resp.Header, string(body)}
 }
 
-// awaitRefund waits until the visitor has used nothing. Some frameworks send the refund after the response.
+// awaitRefund waits until the visitor has used nothing. Some frameworks send the refund after the
+// response.
 func (v *visitor) awaitRefund(t *testing.T, n *process.Node, after response) {
 	eventually(t, fmt.Sprint("a refund after status ", after.status), func() bool {
 		var usage api.Usage

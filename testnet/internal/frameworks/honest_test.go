@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The limits on the applications' routes, some deny rules, and a limit by session that applies to all honest requests.
+// The limits on the applications' routes, some deny rules, and a limit by session that applies to
+// all honest requests.
 const visitorLimits = `limits:
   - {name: routes, key: ip, capacity: 1000000, window: lifetime, when: {path: [/login, /api/v1/token, /flats/*/lock]}}
   - {name: probes, key: ip, capacity: 0, when: {path: /wp-admin/**}}
@@ -36,7 +37,8 @@ var (
 	}
 )
 
-// honest returns a new request target that is odd but harmless: no server reads it as a limited route or a denied value.
+// honest returns a new request target that is odd but harmless: no server reads it as a limited
+// route or a denied value.
 func (g *speller) honest() (s spelling) {
 	for s.target == "" || g.seen[s] {
 		s = spelling{"POST", g.pick(honestRoots)}
@@ -54,7 +56,8 @@ func (g *speller) honest() (s spelling) {
 	return s
 }
 
-// If an application routes a request elsewhere, a route's rule must not count or deny it. The routers share 10,000 requests.
+// If an application routes a request elsewhere, a route's rule must not count or deny it. The
+// routers share 10,000 requests.
 func TestHonestRequestsAreNotCounted(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -107,7 +110,8 @@ func (site routedApp) send(t *testing.T, target, cookie string) (direct, checked
 		exchange(t, site.node, "GET /v1/check/site HTTP/1.1\r\nX-Forwarded-Uri: "+target+"\r\n"+cookie)
 }
 
-// checkRules checks that the limits do apply to the requests that they are meant for, both in the middleware and in a proxy check.
+// checkRules checks that the limits do apply to the requests that they are meant for, both in the
+// middleware and in a proxy check.
 func (site routedApp) checkRules(t *testing.T) {
 	for request, want := range map[string]int{
 		"/login sid=a; sid=b": 200, "/login sid=a;sid=b;sid=c;sid=d;sid=e": 400, "/login?q[]=Paris a=b": 200, "/login?q[]=192.0.2.1 a=b": 429,

@@ -34,7 +34,8 @@ var platforms = map[string]platform{
 	"CloudFront before an ALB":            {"10.0.1.5", "SENT, CLIENT, 192.0.2.40", "CloudFront-Viewer-Address", "CLIENT:4433"},
 }
 
-// forward returns the headers that an application gets from a client that has put the address forged, if any, into the headers of all platforms.
+// forward returns the headers that an application gets from a client that has put the address
+// forged, if any, into the headers of all platforms.
 func (p platform) forward(client, forged string) map[string]string {
 	fill := strings.NewReplacer("SENT", forged, "CLIENT", client).Replace
 	headers := map[string]string{"X-Forwarded-For": strings.TrimLeft(fill(p.hops), ", ")}
@@ -46,7 +47,8 @@ func (p platform) forward(client, forged string) map[string]string {
 	return headers
 }
 
-// readPlatformTable returns the manual's settings. Tests connect from loopback, so that is trusted if the row covers the platform's peers.
+// readPlatformTable returns the manual's settings. Tests connect from loopback, so that is trusted
+// if the row covers the platform's peers.
 func readPlatformTable(t *testing.T) map[string]rule {
 	page, err := os.ReadFile("../../../cmd/openclaw-edge/docs/integrations/platforms.md")
 	must(t, err)
@@ -151,7 +153,8 @@ func TestHostingPlatforms(t *testing.T) {
 	}
 }
 
-// checkConditions checks that unless: {ip} sees the address in the header, but only from a trusted peer.
+// checkConditions checks that unless: {ip} sees the address in the header, but only from a trusted
+// peer.
 func checkConditions(t *testing.T, a *app) {
 	insider := map[string]string{"X-Real-IP": "100.64.0.1", "X-User": newVisitor("").number}
 	a.expect(t, "own-key", insider, 200, 200, 200)

@@ -33,8 +33,9 @@ var (
 	twins    = map[byte][]string{'k': {"\u212a"}, 's': {"ſ"}, 'i': {"ı", "İ"}, 'l': {"ｌ"}, '/': {`\`, "//", "\uff0f"}, '7': {"", "'", "{{", "..", "a%2Fb", "a;b", `a\b`}}
 )
 
-// A speller generates spellings, each one once. It changes the protected paths, and also the targets that an application has served, so that
-// it reaches combinations which that application accepts.
+// A speller generates spellings, each one once. It changes the protected paths, and also the
+// targets that an application has served, so that it reaches combinations which that application
+// accepts.
 type speller struct {
 	*rand.Rand
 	seen   map[spelling]bool
@@ -65,7 +66,8 @@ func (g *speller) next() (s spelling) {
 	return s
 }
 
-// remember records a spelling that was served. It drops the query, because changes to a long query would reveal nothing about paths.
+// remember records a spelling that was served. It drops the query, because changes to a long query
+// would reveal nothing about paths.
 func (g *speller) remember(route string, s spelling) {
 	target, _, _ := strings.Cut(s.target, "?")
 	if len(target) < 60 && !slices.Contains(g.served[route], target) {

@@ -21,7 +21,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// Each application has these three routes behind our middleware. A handler responds with the name of its limit.
+// Each application has these three routes behind our middleware. A handler responds with the name
+// of its limit.
 const routeLimits = `limits:
   - {name: login, key: ip, capacity: 1000000, window: lifetime, when: {method: POST, path: /login}}
   - {name: token, key: ip, capacity: 1000000, window: lifetime, when: {method: POST, path: /api/v1/token}}
@@ -37,7 +38,8 @@ var ordinaryTargets = []string{
 	"/a:b", "/wiki/O'Brien", "/cars;color=red/7", "/tags/%23go", "/logins", "/login/help", "/flats/7", "/orders?next=/login", "http://h/orders",
 }
 
-// If an application serves a request, the limit on that route must have counted it, both in the middleware and in a proxy check.
+// If an application serves a request, the limit on that route must have counted it, both in the
+// middleware and in a proxy check.
 func TestServedSpellingsAreCounted(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -65,7 +67,8 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 				if !r.counts(r.body) {
 					t.Errorf("%s is served as %s, but the middleware counts only %v", s, r.body, r.limits())
 				}
-				// The node rejects a check with a control character in a header. A proxy then rejects the request.
+				// The node rejects a check with a control character in a header. A proxy then
+				// rejects the request.
 				if c := s.check(t, n.HTTP); !c.counts(r.body) && c.status != http.StatusBadRequest {
 					t.Errorf("%s is served as %s, but a check has status %d and counts only %v", s, r.body, c.status, c.limits())
 				}
@@ -84,11 +87,13 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 	}
 }
 
-// checkOrdinaryTargets checks that ordinary targets are counted only by the limit named "private", both in the middleware and in a proxy check.
+// checkOrdinaryTargets checks that ordinary targets are counted only by the limit named "private",
+// both in the middleware and in a proxy check.
 func checkOrdinaryTargets(t *testing.T, addr, node string) {
 	for _, target := range ordinaryTargets {
 		s := spelling{"POST", target}
-		// A router may reject a target before the middleware runs, so the direct response may lack the limit "private".
+		// A router may reject a target before the middleware runs, so the direct response may lack
+		// the limit "private".
 		direct, checked := s.send(t, addr).limits(), s.check(t, node).limits()
 		if want := []string{"private"}; !slices.Equal(checked, want) || direct != nil && !slices.Equal(direct, want) {
 			t.Errorf("%s is counted by %v in the middleware, and by %v in a check", s, direct, checked)
@@ -106,13 +111,15 @@ func (s spelling) send(t *testing.T, addr string) response {
 	return exchange(t, addr, s.method+" "+s.target+" HTTP/1.1\r\n")
 }
 
-// check asks a node about the request as a proxy does. No proxy passes on a raw line break, so those are encoded.
+// check asks a node about the request as a proxy does. No proxy passes on a raw line break, so
+// those are encoded.
 func (s spelling) check(t *testing.T, node string) response {
 	target := strings.NewReplacer("\r", "%0D", "\n", "%0A").Replace(s.target)
 	return exchange(t, node, fmt.Sprintf("GET /v1/check/site HTTP/1.1\r\nX-Forwarded-Method: %s\r\nX-Forwarded-Uri: %s\r\n", s.method, target))
 }
 
-// exchange sends the start of a request without any validation. The status is 0 if the server closes the connection without a response.
+// exchange sends the start of a request without any validation. The status is 0 if the server
+// closes the connection without a response.
 func exchange(t *testing.T, addr, head string) response {
 	conn, err := net.Dial("tcp", addr)
 	must(t, err)

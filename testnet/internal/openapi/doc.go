@@ -1,2 +1,3 @@
-// Package openapi has only tests. They validate a running node's responses against the OpenAPI document that it serves.
+// Package openapi has only tests. They validate a running node's responses against the OpenAPI
+// document that it serves.
 package openapi

@@ -28,7 +28,8 @@ func main() {
 }
 `
 
-// A Go client that oapi-codegen generates from the OpenAPI document can call a node. The npm package's tests check the same with openapi-typescript.
+// A Go client that oapi-codegen generates from the OpenAPI document can call a node. The npm
+// package's tests check the same with openapi-typescript.
 func TestOapiCodegenGeneratesAClientThatWorks(t *testing.T) {
 	if !seeds.Long() {
 		t.Skip("it compiles oapi-codegen; set OPENCLAW_LONG=1")

@@ -217,8 +217,8 @@ func send(t *testing.T, req *http.Request) (*http.Response, []byte) {
 	return resp, body
 }
 
-// loadDocument returns the served OpenAPI document, changed so that every object schema forbids unknown fields. The original allows them, so that clients
-// accept new fields.
+// loadDocument returns the served OpenAPI document, changed so that every object schema forbids
+// unknown fields. The original allows them, so that clients accept new fields.
 func loadDocument(t *testing.T, base string) *openapi3.T {
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+"/openapi.json", nil)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A caller is a row of the table: a way to limit a site's visitors by their address. Each gets a machine, and serves 127.0.0.1:8000 there.
+// A caller is a row of the table: a way to limit a site's visitors by their address. Each gets a
+// machine, and serves 127.0.0.1:8000 there.
 type caller struct {
 	name     string
 	start    func(*site)
@@ -45,7 +46,8 @@ const (
 	distance = 150 * time.Millisecond // the round trip between regions
 	settling = 5 * time.Second        // how long callers may take to get over a failure
 
-	// beforeTLSLines is the last release whose proxy files and LiteLLM callback had no settings for a private CA.
+	// beforeTLSLines is the last release whose proxy files and LiteLLM callback had no settings for
+	// a private CA.
 	beforeTLSLines = "57bd7ac"
 )
 
@@ -54,7 +56,8 @@ func TestEveryCallerWorksWithTheClusterOfInit(t *testing.T) {
 	connect(t, production.Options{RoundTrip: distance}, checkout(t), table).checkDecisions()
 }
 
-// With all optional lines, each proxy checks two limits. The test runs on both versions of each; see testnet/test.sh.
+// With all optional lines, each proxy checks two limits. The test runs on both versions of each;
+// see testnet/test.sh.
 func TestProxiesCountEachVisitOnce(t *testing.T) {
 	callers := slices.Clone(proxies)
 	for i := range callers {
@@ -72,8 +75,8 @@ func TestProxiesCountEachVisitOnce(t *testing.T) {
 	v.judgeExactly("per-user", slices.DeleteFunc(v.sites, func(s *site) bool { return s.name == "nginx-basic" }))
 }
 
-// From 5 s after the nearest node is killed or cut off, nodes decide 99% of requests, and no blocked one passes. During restarts, they decide all of
-// them.
+// From 5 s after the nearest node is killed or cut off, nodes decide 99% of requests, and no
+// blocked one passes. During restarts, they decide all of them.
 func TestCallersSurviveFaults(t *testing.T) {
 	tier.Full(t)
 	several := slices.DeleteFunc(slices.Clone(table), func(c caller) bool { return !c.failover })
@@ -81,7 +84,8 @@ func TestCallersSurviveFaults(t *testing.T) {
 	w.play(killed, partitioned, unreachable, restarted, allRestarted)
 }
 
-// The bounds of TestCallersSurviveFaults hold for the clients and LiteLLM with round trips of 300 ms, while the nearest node is dead or unreachable.
+// The bounds of TestCallersSurviveFaults hold for the clients and LiteLLM with round trips of 300
+// ms, while the nearest node is dead or unreachable.
 func TestClientsReachNodesAt300ms(t *testing.T) {
 	tier.Full(t)
 	connect(t, production.Options{RoundTrip: 2 * distance}, checkout(t), slices.Concat(libraries, liteLLM)).play(killed, unreachable)
@@ -159,7 +163,8 @@ func restartAll(c *production.Cluster) {
 	}
 }
 
-// play causes one fault after another. The visits that it judges include those during the repair, and the callers' return to the nearest node.
+// play causes one fault after another. The visits that it judges include those during the repair,
+// and the callers' return to the nearest node.
 func (w *world) play(faults ...fault) {
 	for _, f := range faults {
 		v := w.newVisits()

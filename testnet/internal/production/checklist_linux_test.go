@@ -135,7 +135,8 @@ func TestTheChecklist(t *testing.T) {
 	f.awaitNodes(3)
 }
 
-// awaitNodes waits until Prometheus scrapes exactly so many nodes, and each is ready and finds nothing wrong.
+// awaitNodes waits until Prometheus scrapes exactly so many nodes, and each is ready and finds
+// nothing wrong.
 func (f *fleet) awaitNodes(count int) {
 	f.t.Helper()
 	f.Await(`curl -s monitor.example:9090/api/v1/query -d 'query=sum(up{job="openclaw"})'`, fmt.Sprintf(`,"%d"]`, count))
@@ -144,7 +145,8 @@ func (f *fleet) awaitNodes(count int) {
 	}
 }
 
-// connectClients takes from every node in JavaScript, and in Python with the strict verification that is the default since 3.13.
+// connectClients takes from every node in JavaScript, and in Python with the strict verification
+// that is the default since 3.13.
 func (f *fleet) connectClients() {
 	f.Run(fmt.Sprintf(`set -a; . production/client.env; clients=%q
 NODE_EXTRA_CA_CERTS=production/ca.pem node --input-type=module -e '
@@ -162,7 +164,8 @@ for url in os.environ["OPENCLAW_URLS"].split(","):
 '`, filepath.Join(checkout(f.t), "node/client")))
 }
 
-// load takes from each node with the Go client, on a new connection each time, until stop. No take may fail.
+// load takes from each node with the Go client, on a new connection each time, until stop. No take
+// may fail.
 func (f *fleet) load() (stop func()) {
 	a := accessFromLaptop(f.Cluster)
 	ctx, cancel := context.WithCancel(f.t.Context())

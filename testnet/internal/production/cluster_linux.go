@@ -29,7 +29,8 @@ var Spares = []string{"edge-4.example", "edge-5.example", "edge-6.example"}
 // SlackURL is the webhook of the imitation of Slack.
 const SlackURL = "http://cloud.example/slack"
 
-// Options describe a cluster. The zero value is three nodes of this module's binary with init's config, and no distance between them.
+// Options describe a cluster. The zero value is three nodes of this module's binary with init's
+// config, and no distance between them.
 type Options struct {
 	RoundTrip  time.Duration // between any two regions
 	Binary     string        // openclaw-edge on all machines; "" builds this module's
@@ -43,8 +44,8 @@ type Options struct {
 	Environment []string // NAME=VALUE, added to each node's environment
 }
 
-// Cluster is a set of machines that end with the test. A method that cannot do its work fails the test, so only Try, Dial, Pages and Messages may be
-// called from other goroutines than the test's.
+// Cluster is a set of machines that end with the test. A method that cannot do its work fails the
+// test, so only Try, Dial, Pages and Messages may be called from other goroutines than the test's.
 type Cluster struct {
 	Dir string // where scripts run; the files of init are in Dir/production
 
@@ -59,7 +60,8 @@ type Cluster struct {
 //go:embed standins
 var standins embed.FS
 
-// Start boots the machines, deploys the files of init with its deploy.sh, and waits until all nodes are ready.
+// Start boots the machines, deploys the files of init with its deploy.sh, and waits until all nodes
+// are ready.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := Boot(t, o)
@@ -88,8 +90,8 @@ func Start(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-// Boot returns what a reader of the checklist starts with: machines that have the packages, and no files of init.
-// Of the options, it ignores Flags and Environment. The command nano applies Edit.
+// Boot returns what a reader of the checklist starts with: machines that have the packages, and no
+// files of init. Of the options, it ignores Flags and Environment. The command nano applies Edit.
 func Boot(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	for _, tool := range []string{"ip", "rsync", "curl", "nsenter", "setpriv"} {
@@ -142,7 +144,8 @@ func (c *Cluster) makeDir() {
 	c.host("chmod", "-R", "755", ".")
 }
 
-// limitMemory writes the script that systemctl runs before it starts a node. Call it before the machines boot, so that the cgroups outlast them.
+// limitMemory writes the script that systemctl runs before it starts a node. Call it before the
+// machines boot, so that the cgroups outlast them.
 func (c *Cluster) limitMemory(bytes int) {
 	for _, host := range slices.Concat(Nodes, Spares) {
 		script, ok := cgroup.WithMemory(c.t, bytes)

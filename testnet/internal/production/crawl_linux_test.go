@@ -27,7 +27,8 @@ const (
 	nodeMemory = 128 << 20
 	maxWaiting = 50 // customers of one kind; a further one leaves without being served
 
-	// crawlLimits adds a daily quota and the guides' strict limits to init's config, whose rate limit per-ip has the same capacity.
+	// crawlLimits adds a daily quota and the guides' strict limits to init's config, whose rate
+	// limit per-ip has the same capacity.
 	crawlLimits = `/^limits:/i keys: {org: {header: X-Org}}
 /^limits:/a\  - {name: anonymous, key: ip, capacity: 100, window: day}
 /^limits:/a\  - {name: login-account, capacity: 3, refill_rate: 3/15m, strict: true}
@@ -53,8 +54,9 @@ type shop struct {
 	ledger map[string]int // what callers were told, by "LIMIT ORG COLUMN" of the export
 }
 
-// With one node down, ten times the addresses that fit into 128 MiB crawl a rate limit, and then a daily quota. Nodes stay below that size, serve 99% of
-// logins and buyers, and bill exactly. New visitors are served afterward.
+// With one node down, ten times the addresses that fit into 128 MiB crawl a rate limit, and then a
+// daily quota. Nodes stay below that size, serve 99% of logins and buyers, and bill exactly. New
+// visitors are served afterward.
 func TestACrawlHarmsOnlyTheLimitThatItFills(t *testing.T) {
 	tier.Full(t)
 	wallclock.AvoidResets(t, crawlLimits)
@@ -106,7 +108,8 @@ func openShop(t *testing.T) *shop {
 	return s
 }
 
-// crawl sends one request from each of so many new addresses. Until it ends, ten new customers of each kind arrive per second, and at least 100.
+// crawl sends one request from each of so many new addresses. Until it ends, ten new customers of
+// each kind arrive per second, and at least 100.
 func (s *shop) crawl(limit string, addresses int) {
 	var all sync.WaitGroup
 	var ended atomic.Bool
@@ -199,7 +202,8 @@ func (s *shop) record(entry string, tokens int) {
 	s.ledger[entry] = tokens
 }
 
-// visit sends new visitors. Each takes the whole capacity, so that those who share an overflow bucket do not all count as served.
+// visit sends new visitors. Each takes the whole capacity, so that those who share an overflow
+// bucket do not all count as served.
 func (s *shop) visit(limit string) error {
 	const visitors = 1000
 	allowed, err := s.takeFromNewAddresses(limit, visitors, 100)
@@ -231,7 +235,8 @@ func (s *shop) takeFromNewAddresses(limit string, addresses, cost int) (int64, e
 	return allowed.Load(), errors.Join(errs...)
 }
 
-// pipeline sends takes to a node's Redis port from its own machine, which is the cheapest way to flood it.
+// pipeline sends takes to a node's Redis port from its own machine, which is the cheapest way to
+// flood it.
 func (s *shop) pipeline(host string, count int, allowed *atomic.Int64, take func() string) error {
 	plain, err := s.Dial(s.t.Context(), host, "", host+":6379")
 	if err != nil {
@@ -285,7 +290,8 @@ func (s *shop) metric(host, series string) int {
 	return int(value)
 }
 
-// checkNodes compares each node's exports with the ledger, and its peak RSS with its limit. Nothing restarts a node that the kernel has killed.
+// checkNodes compares each node's exports with the ledger, and its peak RSS with its limit. Nothing
+// restarts a node that the kernel has killed.
 func (s *shop) checkNodes(when string, hosts []string) {
 	s.expect(when, 30*time.Second, func() (err error) {
 		for _, host := range hosts {
@@ -342,7 +348,8 @@ func (s *shop) compareExports(host string) error {
 	return nil
 }
 
-// expect repeats try until it succeeds, or its time is up. The test continues after a failure, so that one run shows all results.
+// expect repeats try until it succeeds, or its time is up. The test continues after a failure, so
+// that one run shows all results.
 func (s *shop) expect(when string, within time.Duration, try func() error) {
 	s.t.Helper()
 	end := time.Now().Add(within)

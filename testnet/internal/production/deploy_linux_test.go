@@ -160,7 +160,8 @@ func (o *operator) change() string {
 	return kind
 }
 
-// changeNodes adds and removes nodes in one run, and leaves at least three. A returning machine gets new files.
+// changeNodes adds and removes nodes in one run, and leaves at least three. A returning machine
+// gets new files.
 func (o *operator) changeNodes() {
 	spares := slices.DeleteFunc(slices.Clone(allHosts), func(host string) bool { return slices.Contains(o.nodes, host) })
 	added := spares[:o.random.IntN(len(spares)+1)]

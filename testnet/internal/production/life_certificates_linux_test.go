@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/internal/production"
 )
 
-// shortenCertificate gives one node a certificate of 14 days, with 40 hours left. That is due for a warning, and not yet for a page.
+// shortenCertificate gives one node a certificate of 14 days, with 40 hours left. That is due for a
+// warning, and not yet for a page.
 func (l *life) shortenCertificate() {
 	load := func(name string) tls.Certificate {
 		pair, err := tls.LoadX509KeyPair(name+".pem", name+".key")

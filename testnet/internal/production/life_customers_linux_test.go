@@ -31,8 +31,9 @@ type stage struct {
 // An account is a key of a quota.
 type account struct{ limit, key string }
 
-// customers send requests through nginx and the Go client without a pause between the stages, and keep a ledger. Each stream of requests has one
-// in flight. Each stage has its own keys, so that a wrong count names its cause.
+// customers send requests through nginx and the Go client without a pause between the stages, and
+// keep a ledger. Each stream of requests has one in flight. Each stage has its own keys, so that a
+// wrong count names its cause.
 type customers struct {
 	*fleet
 	proxy   *site
@@ -49,7 +50,8 @@ type customers struct {
 	failures []string
 }
 
-// A stream sends a request for a stage's key, and returns an error unless a node has decided it correctly.
+// A stream sends a request for a stage's key, and returns an error unless a node has decided it
+// correctly.
 type stream struct {
 	limit string // that counts the requests; "" for a blocked customer
 	key   func(stage int) string
@@ -229,7 +231,8 @@ func (c *customers) checkFailures() (found bool) {
 	return len(failures) > 0
 }
 
-// checkUsage compares each node's export with the ledger, after stop. It gives gossip time to bring the last counts.
+// checkUsage compares each node's export with the ledger, after stop. It gives gossip time to bring
+// the last counts.
 func (c *customers) checkUsage() {
 	end := time.Now().Add(10 * time.Second)
 	for _, s := range c.streams() {
@@ -254,7 +257,8 @@ func (c *customers) compare(host string, s stream) (err error) {
 	for i, stage := range c.stages {
 		key := s.key(i + 1)
 		want := c.count(account{s.limit, key})
-		// A node of firstRelease cuts the request in flight when it stops, and the caller repeats it. A strict take still counts once.
+		// A node of firstRelease cuts the request in flight when it stops, and the caller repeats
+		// it. A strict take still counts once.
 		repeats := stage.oldStops
 		if s.limit == "strict" {
 			repeats = 0

@@ -22,9 +22,10 @@ type life struct {
 	callers *customers
 }
 
-// A cluster of firstRelease is upgraded, rotates its secrets, refreshes a list, replaces its CA and recovers its directory. No request through nginx or
-// the Go client fails. Usage equals the ledger, except that a request in flight may count twice when an old node stops. A warning reaches Slack, and
-// nobody is paged.
+// A cluster of firstRelease is upgraded, rotates its secrets, refreshes a list, replaces its CA and
+// recovers its directory. No request through nginx or the Go client fails. Usage equals the ledger,
+// except that a request in flight may count twice when an old node stops. A warning reaches Slack,
+// and nobody is paged.
 func TestTheClusterServesForItsWholeLife(t *testing.T) {
 	tier.Full(t)
 	for _, tool := range []string{"nginx", "jq"} {
@@ -67,7 +68,8 @@ const lifeLimits = `s/name: per-ip /name: sample /
 /^limits:/a\  - {name: strict, key: org, capacity: 1000000, window: lifetime, strict: true}
 s/^# trusted_proxies:.*/trusted_proxies: [127.0.0.1, %s]/`
 
-// setUp follows the checklist of firstRelease, with its binary. Afterward only the laptop has the new one.
+// setUp follows the checklist of firstRelease, with its binary. Afterward only the laptop has the
+// new one.
 func (l *life) setUp() {
 	old := released.Binary(l.t, firstRelease)
 	for _, host := range production.Nodes {
@@ -169,7 +171,8 @@ func (l *life) refreshList() {
 	}
 }
 
-// repeatFirstStep is what an operator might try after losing the directory. Every machine must refuse those files.
+// repeatFirstStep is what an operator might try after losing the directory. Every machine must
+// refuse those files.
 func (l *life) repeatFirstStep() {
 	const machines = `for host in edge-{1,2,3}.example monitor.example; do
 		ssh $host 'cat /run/*.pid; find /etc/openclaw-edge /etc/prometheus -type f | sort | xargs -r sha256sum'
@@ -192,7 +195,8 @@ func (l *life) repeatFirstStep() {
 	}
 }
 
-// recoverDirectory also replaces the CA, whose key is lost. That shows that the machines accept the recovered directory.
+// recoverDirectory also replaces the CA, whose key is lost. That shows that the machines accept the
+// recovered directory.
 func (l *life) recoverDirectory() {
 	l.Run("mv production lost")
 	l.deploy(l.steps("operations/deploy.md", "Recover a lost directory", 1)[0])

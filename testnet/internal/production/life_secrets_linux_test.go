@@ -40,7 +40,8 @@ func (l *life) rotateAdminToken() {
 	l.checkToken(old, "/v1/limits", "401")
 }
 
-// rotateGossipKey precedes restarts, in which a node could not rejoin if the others still ran with the old key.
+// rotateGossipKey precedes restarts, in which a node could not rejoin if the others still ran with
+// the old key.
 func (l *life) rotateGossipKey() {
 	old := strings.TrimSpace(l.Run("cat production/edge-1.example/gossip.key"))
 	for _, step := range l.steps(securityPage, "Rotate the gossip key", 3) {

@@ -116,8 +116,8 @@ func (c *Cluster) Machines() []string { return slices.Sorted(maps.Keys(c.machine
 // Addr returns a machine's IP address.
 func (c *Cluster) Addr(host string) string { return c.machines[host].addr.String() }
 
-// Dial opens a TCP connection from a machine to an address, which has an IP address or a machine's name. The connection comes from the address
-// local, which may be "".
+// Dial opens a TCP connection from a machine to an address, which has an IP address or a machine's
+// name. The connection comes from the address local, which may be "".
 func (c *Cluster) Dial(ctx context.Context, host, local, address string) (net.Conn, error) {
 	name, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// network carries IP packets between the machines' devices. It delays packets and not streams, so TCP has its handshake and slow start.
+// network carries IP packets between the machines' devices. It delays packets and not streams, so
+// TCP has its handshake and slow start.
 type network struct {
 	cuts sync.Map // has a link as a key while its packets are dropped
 }
@@ -20,10 +21,12 @@ type packet struct {
 	due  time.Time
 }
 
-// maxInFlight is how many packets of one machine can be on their way to other regions. Further ones wait in its device, which drops the excess.
+// maxInFlight is how many packets of one machine can be on their way to other regions. Further ones
+// wait in its device, which drops the excess.
 const maxInFlight = 1 << 14
 
-// start forwards packets until stop is called, which closes the devices. Packets between regions take the time delay.
+// start forwards packets until stop is called, which closes the devices. Packets between regions
+// take the time delay.
 func (n *network) start(machines map[string]*machine, delay time.Duration) (stop func()) {
 	byAddr := map[netip.Addr]*machine{}
 	for _, m := range machines {
@@ -54,7 +57,8 @@ func (n *network) start(machines map[string]*machine, delay time.Duration) (stop
 	}
 }
 
-// read delivers a machine's packets within its region, and passes the others to send. It returns when the device is closed.
+// read delivers a machine's packets within its region, and passes the others to send. It returns
+// when the device is closed.
 func (n *network) read(from *machine, byAddr map[netip.Addr]*machine, send func(packet)) {
 	buffer := make([]byte, 1<<16)
 	for {

@@ -41,7 +41,8 @@ func (c *Cluster) AwaitReady(hosts ...string) {
 	}
 }
 
-// Install replaces openclaw-edge on one machine, for example with a released.Binary. A running node keeps the old one.
+// Install replaces openclaw-edge on one machine, for example with a released.Binary. A running node
+// keeps the old one.
 func (c *Cluster) Install(host, binary string) {
 	c.t.Helper()
 	c.install(binary, host+"/bin/openclaw-edge")

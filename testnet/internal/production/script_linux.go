@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
-// Try runs a Bash script on the laptop, and returns its output. Every command must succeed, and the output must contain each of want.
+// Try runs a Bash script on the laptop, and returns its output. Every command must succeed, and the
+// output must contain each of want.
 func (c *Cluster) Try(script string, want ...string) (string, error) {
 	// Only the network and the names are the laptop's: ssh could not leave its PID namespace.
 	laptop := fmt.Sprint(c.machines["laptop"].pid)
@@ -43,7 +44,8 @@ func (c *Cluster) Await(script string, want ...string) {
 	})
 }
 
-// Eventually repeats try until it succeeds. It gives up after five minutes, which outlasts the timers of the alerts.
+// Eventually repeats try until it succeeds. It gives up after five minutes, which outlasts the
+// timers of the alerts.
 func (c *Cluster) Eventually(try func() error) {
 	c.t.Helper()
 	end := time.Now().Add(5 * time.Minute)
@@ -57,7 +59,8 @@ func (c *Cluster) Eventually(try func() error) {
 	}
 }
 
-// Background starts a Bash script on a machine, which ends it with the test. Its output goes to /run/background.log there.
+// Background starts a Bash script on a machine, which ends it with the test. Its output goes to
+// /run/background.log there.
 func (c *Cluster) Background(host, script string) *program.Child {
 	c.t.Helper()
 	child, err := program.Run(c.command("bash", "bin/ssh", host, "set -e; exec >>/run/background.log 2>&1; "+script))

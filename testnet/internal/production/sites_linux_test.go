@@ -39,7 +39,8 @@ type site struct {
 	program *program.Child // nil if the site runs in the test's process
 }
 
-// limits is the edit of init's config. The limit per-ip hardly refills, so a bucket counts the decisions for its key. The group is for LiteLLM.
+// limits is the edit of init's config. The limit per-ip hardly refills, so a bucket counts the
+// decisions for its key. The group is for LiteLLM.
 const limits = `s/capacity: 100 /capacity: 10000 /; s|refill_rate: 10 |refill_rate: 1/d |
 /^limits:/i groups: {chat: [per-ip, tokens, money]}
 /^limits:/a\  - {name: per-user, key: ip, capacity: 10000, refill_rate: 1/d}
@@ -99,7 +100,8 @@ func (s *site) run(command string) {
 	s.program = s.Background(s.name, fmt.Sprintf("cd %q; set -a; . ./client.env; HOME=$PWD; %s", s.dir, command))
 }
 
-// awaitListener sends no request, so that a client's first call is judged too. If the program ends instead, its row fails at the first visit.
+// awaitListener sends no request, so that a client's first call is judged too. If the program ends
+// instead, its row fails at the first visit.
 func (s *site) awaitListener() {
 	if s.program == nil {
 		return
@@ -118,8 +120,8 @@ func (s *site) awaitListener() {
 	})
 }
 
-// configure follows the section "Connect to a production cluster" of a page: it installs the CA, and runs the first commands, with these
-// replacements.
+// configure follows the section "Connect to a production cluster" of a page: it installs the CA,
+// and runs the first commands, with these replacements.
 func (s *site) configure(page string, oldnew ...string) {
 	_, section, _ := strings.Cut(manual(s.t, page), "\n## Connect to a production cluster\n")
 	_, ca, _ := strings.Cut(section, "Copy `production/ca.pem` to `")
@@ -197,7 +199,8 @@ func embeddedNode(s *site) {
 	s.run(fmt.Sprintf(". %s; ./app %s %s:7946", node+needs(s.t, "embedded", "environment"), node+needs(s.t, "embedded", "edge.yaml"), s.Addr(s.name)))
 }
 
-// build makes ./app from a Go program in testdata, with the packages of the site's checkout. An overlay adds it to that module.
+// build makes ./app from a Go program in testdata, with the packages of the site's checkout. An
+// overlay adds it to that module.
 func (s *site) build(name string) {
 	main := filepath.Join(s.source, name, "main.go")
 	write(s.t, s.dir+"/overlay.json", fmt.Sprintf(`{"Replace": {%q: %q}}`, main, s.testdata(name+"/main.go")))
@@ -221,7 +224,8 @@ func pythonClient(kind string) func(*site) {
 	}
 }
 
-// liteLLMCallback edits the call at the end of the file. The hooks run without LiteLLM, which only the weekly tests install.
+// liteLLMCallback edits the call at the end of the file. The hooks run without LiteLLM, which only
+// the weekly tests install.
 func liteLLMCallback(s *site) {
 	callback, settings, _ := strings.Cut(read(s.t, s.source, deploy, "litellm/openclaw.py"), "\nlimiter = Limiter(\n")
 	settings = replace(s.t, settings, `["http://127.0.0.1:8080"]`, `os.environ["OPENCLAW_URLS"].split(",")`)

@@ -20,8 +20,9 @@ const (
 	betweenVisits  = 150 * time.Millisecond
 )
 
-// visits are requests to all sites that are judged together. Failing open looks like success, so a lawful visit counts as decided only if its
-// response has the caller's proof, and the nodes have counted it. Each goes with a visit of a blocked customer.
+// visits are requests to all sites that are judged together. Failing open looks like success, so a
+// lawful visit counts as decided only if its response has the caller's proof, and the nodes have
+// counted it. Each goes with a visit of a blocked customer.
 type visits struct {
 	*world
 	sites   []*site
@@ -105,7 +106,8 @@ func (v *visits) visit(s *site) {
 	n.problems = append(n.problems, fmt.Sprintf("%s blocked: %+v", began, blocked))
 }
 
-// judge runs a subtest for each site: nodes have decided at least so many percent of the visits of each kind, and no blocked one has passed.
+// judge runs a subtest for each site: nodes have decided at least so many percent of the visits of
+// each kind, and no blocked one has passed.
 func (v *visits) judge(prefix string, percent int) {
 	counted := v.counted()
 	for _, s := range v.sites {
@@ -129,7 +131,8 @@ func (v *visits) judgeExactly(limit string, sites []*site) {
 	}
 }
 
-// counted returns how many tokens each site's lawful visitor has used. It gives gossip time to bring the counts of the other nodes.
+// counted returns how many tokens each site's lawful visitor has used. It gives gossip time to
+// bring the counts of the other nodes.
 func (v *visits) counted() map[*site]int {
 	counted := map[*site]int{}
 	end := time.Now().Add(10 * time.Second)

@@ -1,4 +1,5 @@
-// Package released builds earlier releases from the history of this repository. It is safe for concurrent use.
+// Package released builds earlier releases from the history of this repository. It is safe for
+// concurrent use.
 package released
 
 import (
@@ -19,7 +20,8 @@ const Last = "5f0db28"
 // building keeps parallel tests from building the same release twice.
 var building sync.Mutex
 
-// Source extracts a commit into a temporary directory of the test. It skips the test if the commit is missing.
+// Source extracts a commit into a temporary directory of the test. It skips the test if the commit
+// is missing.
 func Source(t testing.TB, commit string) string {
 	t.Helper()
 	hash := hashOf(t, commit)
@@ -31,8 +33,9 @@ func Source(t testing.TB, commit string) string {
 	return filepath.Join(dir, "source")
 }
 
-// Binary returns the path of a commit's openclaw-edge. It skips the test if the commit is missing. The binary is built once for each Go release, and
-// kept in openclaw-edge/releases under the user's cache directory, which may be deleted at any time between test runs.
+// Binary returns the path of a commit's openclaw-edge. It skips the test if the commit is missing.
+// The binary is built once for each Go release, and kept in openclaw-edge/releases under the user's
+// cache directory, which may be deleted at any time between test runs.
 func Binary(t testing.TB, commit string) string {
 	t.Helper()
 	hash := hashOf(t, commit)
@@ -51,7 +54,8 @@ func Binary(t testing.TB, commit string) string {
 	return binary
 }
 
-// build compiles the command in source. The binary appears by a rename, so neither an interrupted build nor another process leaves half of one.
+// build compiles the command in source. The binary appears by a rename, so neither an interrupted
+// build nor another process leaves half of one.
 func build(t testing.TB, source, binary string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {

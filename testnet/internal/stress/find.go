@@ -20,7 +20,8 @@ var (
 	ignoredByGo   = regexp.MustCompile(`(^|/)(testdata/|[._])`)
 )
 
-// findTests returns the Go tests of all modules that have changed since a commit, and the changed test files that it cannot run.
+// findTests returns the Go tests of all modules that have changed since a commit, and the changed
+// test files that it cannot run.
 func findTests(root, commit string) (tests []*test, uncovered []string, err error) {
 	files, err := changedFiles(root, commit)
 	if err != nil {
@@ -84,7 +85,8 @@ func currentTests(dir string) (map[string]string, error) {
 	return files, nil
 }
 
-// A declaration is a function, a method, a type, a variable or a constant at the top level of a test file.
+// A declaration is a function, a method, a type, a variable or a constant at the top level of a
+// test file.
 type declaration struct {
 	name     string
 	receiver string // the type of a method
@@ -93,8 +95,9 @@ type declaration struct {
 	mentions []string
 }
 
-// changedTests compares two versions of a package's test files. It returns the tests whose declaration is new or different, or that use such a
-// declaration. A test that has only moved to another file is unchanged.
+// changedTests compares two versions of a package's test files. It returns the tests whose
+// declaration is new or different, or that use such a declaration. A test that has only moved to
+// another file is unchanged.
 func changedTests(before, after map[string]string) ([]string, error) {
 	old, _ := parseDeclarations(before) // whatever did not parse counts as changed
 	current, err := parseDeclarations(after)
@@ -116,7 +119,8 @@ func changedTests(before, after map[string]string) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// usedBy returns the declarations that a test may use, directly or not, including its own. It goes by names alone, so it can return too many.
+// usedBy returns the declarations that a test may use, directly or not, including its own. It goes
+// by names alone, so it can return too many.
 func usedBy(test string, all []declaration) (used []declaration) {
 	declared := map[string]bool{}
 	for _, d := range all {

@@ -20,7 +20,8 @@ func git(root string, args ...string) (string, error) {
 	return string(output), nil
 }
 
-// mergeBase returns the last commit that HEAD shares with base. An empty base stands for the main branch.
+// mergeBase returns the last commit that HEAD shares with base. An empty base stands for the main
+// branch.
 func mergeBase(root, base string) (string, error) {
 	if base != "" {
 		hash, err := git(root, "merge-base", "--", "HEAD", base)
@@ -37,7 +38,8 @@ func mergeBase(root, base string) (string, error) {
 	return "", errors.New("there is no branch main to compare with; pass a commit as BASE")
 }
 
-// changedFiles returns the files that differ from a commit, including untracked ones, but not deleted ones.
+// changedFiles returns the files that differ from a commit, including untracked ones, but not
+// deleted ones.
 func changedFiles(root, commit string) ([]string, error) {
 	tracked, err := git(root, "diff", "-z", "--name-only", "--no-renames", "--diff-filter=d", commit, "--")
 	if err != nil {

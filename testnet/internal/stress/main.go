@@ -1,13 +1,16 @@
-// Stress runs the Go tests that were added or changed since a commit, many times and while all cores are busy, to find those that depend on
-// timing. bash testnet/test.sh stress runs it in the repository's root.
+// Stress runs the Go tests that were added or changed since a commit, many times and while all
+// cores are busy, to find those that depend on timing. bash testnet/test.sh stress runs it in the
+// repository's root.
 //
 //	stress [BASE [PATTERN]]
 //
-// It compares the working tree with the merge base of HEAD and BASE, which defaults to the main branch. PATTERN is a regular expression that
-// keeps only the tests whose package or name matches. OPENCLAW_STRESS_SECONDS sets the time for each test.
+// It compares the working tree with the merge base of HEAD and BASE, which defaults to the main
+// branch. PATTERN is a regular expression that keeps only the tests whose package or name matches.
+// OPENCLAW_STRESS_SECONDS sets the time for each test.
 //
-// By default, each changed test is repeated for 20 s, and at least three times. A change to a helper in the package's _test.go files counts too, but one
-// to another package or to testdata does not.
+// By default, each changed test is repeated for 20 s, and at least three times. A change to a
+// helper in the package's _test.go files counts too, but one to another package or to testdata does
+// not.
 package main
 
 import (
@@ -76,7 +79,8 @@ func parseArgs(root string, args []string) (o options, err error) {
 	return o, err
 }
 
-// stress returns an error if a run has failed. If ctx ends early, it reports the runs up to then, and returns an error too.
+// stress returns an error if a run has failed. If ctx ends early, it reports the runs up to then,
+// and returns an error too.
 func stress(ctx context.Context, o options, out io.Writer) error {
 	tests, uncovered, err := findTests(o.root, o.base)
 	if err != nil {

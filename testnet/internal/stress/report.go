@@ -15,7 +15,8 @@ var (
 	statusLine  = regexp.MustCompile(`(?m)^(=== (RUN|PAUSE|CONT) | *--- PASS: ).*\n`)
 )
 
-// skipReason reads the output of a successful run. The run counts as skipped unless a test or a subtest without subtests has passed.
+// skipReason reads the output of a successful run. The run counts as skipped unless a test or a
+// subtest without subtests has passed.
 func skipReason(output string) (reason string, skipped bool) {
 	verdicts := verdictLine.FindAllStringSubmatch(output, -1)
 	for _, v := range verdicts {
@@ -46,7 +47,8 @@ func printResult(out io.Writer, t *test) {
 	}
 }
 
-// report prints the first failure of each test, and the totals. It returns an error if a test has failed.
+// report prints the first failure of each test, and the totals. It returns an error if a test has
+// failed.
 func report(base string, tests []*test, out io.Writer) error {
 	var passed, skipped int
 	var failed []string

@@ -17,7 +17,8 @@ import (
 
 const minRuns = 3
 
-// processors has the values of -cpu, which the runs of a test use in turn. Each interleaves goroutines differently.
+// processors has the values of -cpu, which the runs of a test use in turn. Each interleaves
+// goroutines differently.
 var processors = [minRuns]int{2, 1, 8}
 
 // test is a top-level test and its results. During runAll, one goroutine owns it.
@@ -39,7 +40,8 @@ type runner struct {
 	out     io.Writer
 }
 
-// command runs a program in a package's directory, and returns its output. Afterwards it kills whatever the program has left running.
+// command runs a program in a package's directory, and returns its output. Afterwards it kills
+// whatever the program has left running.
 func (r *runner) command(ctx context.Context, pkg string, words ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Dir = filepath.Join(r.root, pkg)
@@ -57,7 +59,8 @@ func (r *runner) command(ctx context.Context, pkg string, words ...string) (stri
 	return string(output), err
 }
 
-// compile builds the test binary of each package. If one of them starts nodes as processes, it builds those too, or each run would.
+// compile builds the test binary of each package. If one of them starts nodes as processes, it
+// builds those too, or each run would.
 func (r *runner) compile(ctx context.Context, tests []*test) error {
 	binaries := map[string]string{}
 	needsCommands := false
@@ -85,7 +88,8 @@ func (r *runner) compile(ctx context.Context, tests []*test) error {
 	return nil
 }
 
-// runAll keeps every core busy, and repeats one test for each core. A test never runs beside itself, because go test does not ask that of it.
+// runAll keeps every core busy, and repeats one test for each core. A test never runs beside
+// itself, because go test does not ask that of it.
 func (r *runner) runAll(ctx context.Context, tests []*test) {
 	ctx, stop := context.WithCancel(ctx)
 	var load, workers sync.WaitGroup
@@ -114,7 +118,8 @@ func (r *runner) runAll(ctx context.Context, tests []*test) {
 	load.Wait()
 }
 
-// repeat runs a test until its time is up. A test that has failed gets no minimum of runs, so a hang costs only one timeout.
+// repeat runs a test until its time is up. A test that has failed gets no minimum of runs, so a
+// hang costs only one timeout.
 func (r *runner) repeat(ctx context.Context, t *test) {
 	for start := time.Now(); time.Since(start) < r.budget || (t.runs < minRuns && t.failures == 0); {
 		cpu := processors[t.runs%len(processors)]

@@ -28,8 +28,9 @@ type Options struct {
 	MergeDomains bool
 }
 
-// Convert reads files and directories, and returns a valid node config. The warnings, which are also comments in the config, are about input
-// that has no effect or was skipped. The error has a line FILE:LINE: … for each problem.
+// Convert reads files and directories, and returns a valid node config. The warnings, which are
+// also comments in the config, are about input that has no effect or was skipped. The error has a
+// line FILE:LINE: … for each problem.
 func Convert(paths []string, opts Options) (text []byte, warnings []string, err error) {
 	c := &converter{Options: opts}
 	for _, path := range paths {
@@ -103,8 +104,8 @@ func (c *converter) fail(at position, format string, args ...any) {
 	}
 }
 
-// note records a comment for the generated config. Notes with the same text are merged, and there are only a few distinct texts, which bounds the
-// number of notes.
+// note records a comment for the generated config. Notes with the same text are merged, and there
+// are only a few distinct texts, which bounds the number of notes.
 func (c *converter) note(at position, text string) *note {
 	i := slices.IndexFunc(c.notes, func(n *note) bool { return n.text == text })
 	if i < 0 {

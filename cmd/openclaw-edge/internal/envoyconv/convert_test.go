@@ -168,7 +168,8 @@ func randomTrees(r *rand.Rand, depth int, limits *int) (all []tree) {
 	return all
 }
 
-// lookUp is a reference implementation of the lookup in envoyproxy/ratelimit. It returns the matching limit's number of requests, or 0.
+// lookUp is a reference implementation of the lookup in envoyproxy/ratelimit. It returns the
+// matching limit's number of requests, or 0.
 func lookUp(level []tree, entries []config.EnvoyEntry) int {
 	e := entries[0]
 	for _, fits := range []func(value string) bool{
@@ -203,7 +204,8 @@ func firstMatch(c *config.Config, entries []config.EnvoyEntry) int {
 	return 0
 }
 
-// This test covers wildcards inside a value, which the version of envoyproxy/ratelimit in testnet/envoy does not support.
+// This test covers wildcards inside a value, which the version of envoyproxy/ratelimit in
+// testnet/envoy does not support.
 func TestRulesChooseTheSameLimitAsTheTree(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// readPath reads a file, or the YAML files in and below a directory. It skips hidden entries, such as the ..data of a mounted ConfigMap.
+// readPath reads a file, or the YAML files in and below a directory. It skips hidden entries, such
+// as the ..data of a mounted ConfigMap.
 func (c *converter) readPath(path string) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		c.readFile(path)
@@ -117,8 +118,8 @@ func (r *reader) syntaxError(err error, text string) {
 	r.fail(r.position(line), "invalid YAML: %.200s", message)
 }
 
-// withinBounds reports whether a document, with its aliases expanded, stays within maxValues and maxDepth. The code that reads the document therefore
-// needs no limits of its own.
+// withinBounds reports whether a document, with its aliases expanded, stays within maxValues and
+// maxDepth. The code that reads the document therefore needs no limits of its own.
 func (r *reader) withinBounds(n *yaml.Node, depth int) bool {
 	r.values++
 	switch {
@@ -137,7 +138,8 @@ func (r *reader) withinBounds(n *yaml.Node, depth int) bool {
 // configField finds a rate limit config among the values of a ConfigMap, even if it is not valid YAML.
 var configField = regexp.MustCompile(`(?m)^"?(domain|descriptors)"?\s*:|^\s*\{\s*"?domain"?\s*:`)
 
-// readDocument reads a YAML document that is either a rate limit config or a Kubernetes manifest with such configs.
+// readDocument reads a YAML document that is either a rate limit config or a Kubernetes manifest
+// with such configs.
 func (r *reader) readDocument(n *yaml.Node) {
 	if isNull(n) {
 		return

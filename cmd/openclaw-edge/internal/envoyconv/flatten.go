@@ -8,9 +8,11 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// On each level of its descriptor tree, envoyproxy/ratelimit chooses the exact value, else the first matching wildcard, else the key without a value.
-// It never backtracks. Listing the branches in that order gives our first-match rules the same precedence. If a descriptor that matches nothing in
-// its branch could match a rule of a later branch, an exempt rule is added at the end of its branch.
+// On each level of its descriptor tree, envoyproxy/ratelimit chooses the exact value, else the
+// first matching wildcard, else the key without a value. It never backtracks. Listing the branches
+// in that order gives our first-match rules the same precedence. If a descriptor that matches
+// nothing in its branch could match a rule of a later branch, an exempt rule is added at the end of
+// its branch.
 
 // rule is a rule of the node config. Of the embedded fields, only Match and Prefix are set.
 type rule struct {
@@ -30,7 +32,8 @@ func (c *converter) flatten() {
 	}
 }
 
-// rulesBelow returns the rules for the subtree below parent. Their Match lists start at parent's children.
+// rulesBelow returns the rules for the subtree below parent. Their Match lists start at parent's
+// children.
 func (c *converter) rulesBelow(parent *node) (rules []rule) {
 	children := c.byPrecedence(parent.children)
 	branches := make([][]rule, len(children))
@@ -55,7 +58,8 @@ func (c *converter) rulesBelow(parent *node) (rules []rule) {
 	return rules
 }
 
-// byPrecedence returns the reachable siblings in the order in which envoyproxy/ratelimit tries them, grouped by key.
+// byPrecedence returns the reachable siblings in the order in which envoyproxy/ratelimit tries
+// them, grouped by key.
 func (c *converter) byPrecedence(siblings []*node) (ordered []*node) {
 	var wildcards []config.EnvoyEntry
 	firstOfKey := map[string]int{}
@@ -112,8 +116,9 @@ func mayOverlap(first, later config.EnvoyEntry) bool {
 	return first.Key == later.Key && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
 }
 
-// endBranch returns the rules of a branch. It appends an exempt rule if a descriptor that enters the branch could otherwise fall through to a limit
-// in the parameter later, which holds the rules of the overlapping branches that follow.
+// endBranch returns the rules of a branch. It appends an exempt rule if a descriptor that enters
+// the branch could otherwise fall through to a limit in the parameter later, which holds the rules
+// of the overlapping branches that follow.
 func endBranch(branch, later []rule, at position) []rule {
 	var end *rule
 	for i := range later {

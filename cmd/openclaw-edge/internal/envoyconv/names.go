@@ -16,7 +16,8 @@ const overridesLimit = "envoy-overrides"
 // counts reports whether the rule needs a limit in the node config.
 func (r *rule) counts() bool { return r.limit != nil && !r.limit.unlimited }
 
-// nameLimits gives each limit a unique name: its domain, followed by its own name or else by its descriptor.
+// nameLimits gives each limit a unique name: its domain, followed by its own name or else by its
+// descriptor.
 func (c *converter) nameLimits() {
 	taken := map[string]bool{overridesLimit: true}
 	for _, d := range c.domains {
@@ -58,7 +59,8 @@ func slug(text string) string {
 	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "-"), "-")
 }
 
-// shorten joins the parts of a name. If that is too long it removes the middle, because the end tells similar limits apart.
+// shorten joins the parts of a name. If that is too long it removes the middle, because the end
+// tells similar limits apart.
 func shorten(parts []string, size int) string {
 	name := strings.Join(parts, ".")
 	if len(name) <= size {

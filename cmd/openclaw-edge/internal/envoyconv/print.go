@@ -78,8 +78,9 @@ func limitFieldsOf(r *rule) string {
 	if r.limit.shadow {
 		text += ", shadow: true"
 	}
-	// The key of a limit without a key setting has the name "key". A descriptor entry of that name would then select the bucket on its own, and the
-	// other entries would be ignored. To prevent that, give the key a name that no entry has.
+	// The key of a limit without a key setting has the name "key". A descriptor entry of that name
+	// would then select the bucket on its own, and the other entries would be ignored. To prevent
+	// that, give the key a name that no entry has.
 	if len(r.Match) > 1 && slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, "key") }) {
 		name := "X-Envoy-Descriptor"
 		for slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, name) }) {
@@ -90,8 +91,8 @@ func limitFieldsOf(r *rule) string {
 	return text
 }
 
-// written returns an entry as it is written to the node config. A value with leading or trailing white space becomes a pattern, because only patterns
-// keep that white space.
+// written returns an entry as it is written to the node config. A value with leading or trailing
+// white space becomes a pattern, because only patterns keep that white space.
 func written(e config.EnvoyEntry) config.EnvoyEntry {
 	if e.Value != strings.TrimSpace(e.Value) && !strings.Contains(e.Value, "*") {
 		e.Value, e.Pattern = "", e.Value
@@ -148,7 +149,8 @@ func scalar(text string) string {
 	return strconv.Quote(text)
 }
 
-// comment replaces unprintable characters, so that text, which may contain a file name, fits in a one-line YAML comment.
+// comment replaces unprintable characters, so that text, which may contain a file name, fits in a
+// one-line YAML comment.
 func comment(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {
@@ -158,8 +160,8 @@ func comment(text string) string {
 	}, text)
 }
 
-// verify parses the generated config as a node would. Anything that a node would reject or read differently is reported as an error at the input
-// position that it came from.
+// verify parses the generated config as a node would. Anything that a node would reject or read
+// differently is reported as an error at the input position that it came from.
 func (c *converter) verify(o *output) {
 	got, problems, err := config.Parse("", o.Bytes())
 	if err != nil {

@@ -42,10 +42,12 @@ type rateLimit struct {
 	ours              string // the limit's name in the node config; set by nameLimits
 }
 
-// windows maps each unit to the closest window setting. In envoyproxy/ratelimit, a month has 30 days and a year has 365.
+// windows maps each unit to the closest window setting. In envoyproxy/ratelimit, a month has 30
+// days and a year has 365.
 var windows = map[string]string{"second": "second", "minute": "minute", "hour": "hour", "day": "day", "week": "7d", "month": "30d", "year": "year"}
 
-// The field names of each level. envoyproxy/ratelimit accepts all of them on every level, and ignores those on the wrong level.
+// The field names of each level. envoyproxy/ratelimit accepts all of them on every level, and
+// ignores those on the wrong level.
 var (
 	domainFields     = []string{"domain", "descriptors", "name"} // Envoy Gateway writes a name
 	descriptorFields = []string{
@@ -56,7 +58,8 @@ var (
 	allFields   = slices.Concat(domainFields, descriptorFields, limitFields)
 )
 
-// checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. The parameter here lists the fields that belong on this level.
+// checkNames reports whether a mapping has only fields that envoyproxy/ratelimit knows. The
+// parameter here lists the fields that belong on this level.
 func (r *reader) checkNames(all fields, here []string) bool {
 	ok := all != nil
 	for _, f := range all {

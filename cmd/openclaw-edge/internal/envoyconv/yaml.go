@@ -7,7 +7,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Typed access to YAML values, following the YAML 1.1 library of envoyproxy/ratelimit. A nil node is an absent field.
+// Typed access to YAML values, following the YAML 1.1 library of envoyproxy/ratelimit. A nil node
+// is an absent field.
 
 type field struct{ name, value *yaml.Node }
 
@@ -33,7 +34,8 @@ func isNull(n *yaml.Node) bool {
 	return n == nil || n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }
 
-// fields returns the fields of a mapping with merge keys expanded, or nil if n is not a mapping. If a name is repeated, the last value applies.
+// fields returns the fields of a mapping with merge keys expanded, or nil if n is not a mapping. If
+// a name is repeated, the last value applies.
 func (r *reader) fields(n *yaml.Node, what string) fields {
 	if n = resolve(n); n.Kind != yaml.MappingNode {
 		r.fail(r.at(n), "%s must be a mapping of fields to values", what)

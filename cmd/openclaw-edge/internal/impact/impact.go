@@ -1,5 +1,5 @@
-// Package impact compares two versions of the limits, and describes the changes that customers will notice.
-// Changes that affect their stored data are described by config.DataWarnings.
+// Package impact compares two versions of the limits, and describes the changes that customers will
+// notice. Changes that affect their stored data are described by config.DataWarnings.
 package impact
 
 import (
@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Warnings returns one message for each lower capacity, rate or max_buckets, for each limit that loses strict, count_when or half of a long address list, and for
-// each spending chain that skips or reorders its quotas.
+// Warnings returns one message for each lower capacity, rate or max_buckets, for each limit that
+// loses strict, count_when or half of a long address list, and for each spending chain that skips
+// or reorders its quotas.
 func Warnings(before, after []crdt.Definition) (warnings []string) {
 	was, now := catalogOf(before), catalogOf(after)
 	for _, name := range slices.Sorted(maps.Keys(was.limits)) {
@@ -53,7 +54,8 @@ func boundWarnings(old, next *crdt.Definition) []string {
 	return []string{fmt.Sprintf("limit %s: max_buckets falls from %d to %d; beyond that number, %s", next.Name, from, to, effect)}
 }
 
-// longList is the number of address ranges from which a list was probably downloaded, and may have been cut off.
+// longList is the number of address ranges from which a list was probably downloaded, and may have
+// been cut off.
 const longList = 10
 
 func countNetworks(d *crdt.Definition) int {
@@ -98,7 +100,8 @@ func (c catalog) chain(name string) (names []string) {
 	return names
 }
 
-// sizeWarnings compares the defaults of a limit, and then its values in each plan that has or had an entry for it.
+// sizeWarnings compares the defaults of a limit, and then its values in each plan that has or had
+// an entry for it.
 func sizeWarnings(name string, was, now catalog) []string {
 	warnings := reductions("limit "+name, was.limits[name], now.limits[name])
 	for _, plan := range slices.Sorted(maps.Keys(was.plans)) {
@@ -124,7 +127,8 @@ func reductions(subject string, old, next *crdt.Definition) (warnings []string) 
 	return warnings
 }
 
-// rateOf returns the rate of a token bucket, a sliding window or a window shorter than a minute, and otherwise the zero value.
+// rateOf returns the rate of a token bucket, a sliding window or a window shorter than a minute,
+// and otherwise the zero value.
 func rateOf(d *crdt.Definition) crdt.Rate {
 	if d.Capacity == crdt.Unlimited || d.InFlight {
 		return crdt.Rate{}

@@ -152,7 +152,8 @@ func (g *generator) selfSign(key crypto.Signer) ([]byte, error) {
 	return x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)
 }
 
-// checkTrust objects if callers with either the previous or the new caFile would reject a node's certificate.
+// checkTrust objects if callers with either the previous or the new caFile would reject a node's
+// certificate.
 func (g *generator) checkTrust(t *trust, n node, cert *x509.Certificate) error {
 	wasTrusted, isTrusted := g.before.Rings[caState].has(issuerOf(cert)), t.ring().has(issuerOf(cert))
 	isReplaced := len(g.before.History[n.file(certFile)]) > 0 && g.isChanged(n.file(certFile))

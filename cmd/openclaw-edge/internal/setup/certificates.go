@@ -71,7 +71,8 @@ func (g *generator) certificates() error {
 
 func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// certify issues a node's certificate if it is missing, lacks its key or a name, or is to be renewed. It keeps one from another CA.
+// certify issues a node's certificate if it is missing, lacks its key or a name, or is to be
+// renewed. It keeps one from another CA.
 func (g *generator) certify(n node, t *trust) error {
 	if _, exists := g.dir.read(n.file(certFile)); !exists {
 		// Loopback is for proxies and health checks on the node's machine.
@@ -110,7 +111,8 @@ func namesIn(cert *x509.Certificate) []string {
 	return names
 }
 
-// issue keeps the node's key. A renewal then replaces one file, and a running node never sees a mismatched pair.
+// issue keeps the node's key. A renewal then replaces one file, and a running node never sees a
+// mismatched pair.
 func (g *generator) issue(n node, t *trust, names []string) error {
 	if t.signer == nil {
 		return g.lacksKey()

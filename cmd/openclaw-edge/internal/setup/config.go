@@ -87,12 +87,14 @@ func (g *generator) configs() (err error) {
 	return nil
 }
 
-// recipients includes the nodes that this run removes, because they must learn the lower number of voters before they stop.
+// recipients includes the nodes that this run removes, because they must learn the lower number of
+// voters before they stop.
 func (g *generator) recipients() []node {
 	return slices.Concat(g.Nodes, without(g.before.Nodes, g.Nodes))
 }
 
-// configOf returns a node's config with updated lists, so that the copies can be compared after an interrupted run.
+// configOf returns a node's config with updated lists, so that the copies can be compared after an
+// interrupted run.
 func (g *generator) configOf(n node) (text string, exists bool) {
 	_, exists = g.dir.read(n.file(configFile))
 	text, _ = g.relist(g.dir.readText(n.file(configFile)), joinList, voterCount)

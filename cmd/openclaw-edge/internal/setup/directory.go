@@ -93,7 +93,8 @@ func (d *directory) changed(sub string) (names []string) {
 	return names
 }
 
-// commit writes each file atomically. Of two simultaneous runs, one fails, so that their secrets cannot mix.
+// commit writes each file atomically. Of two simultaneous runs, one fails, so that their secrets
+// cannot mix.
 func (d *directory) commit() (err error) {
 	if err := os.MkdirAll(d.root, 0o700); err != nil {
 		return err

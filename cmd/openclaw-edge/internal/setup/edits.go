@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// checkEdit keeps a config that would harm a running cluster from replacing the other copies. An edit of all copies is deliberate.
+// checkEdit keeps a config that would harm a running cluster from replacing the other copies. An
+// edit of all copies is deliberate.
 func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	old, _, _ := config.Parse(c.File, []byte(g.Config)) // it was valid, but its secrets may be missing here
 	example, _, _ := config.Parse(c.File, []byte(exampleLimits))
@@ -42,7 +43,8 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	return g.object(name, harm, !slices.ContainsFunc(g.before.Nodes, differs))
 }
 
-// keepDifferent reports a copy that differs from the cluster's. A node cannot join with one, because the next run would take it for an edit.
+// keepDifferent reports a copy that differs from the cluster's. A node cannot join with one,
+// because the next run would take it for an edit.
 func (g *generator) keepDifferent(n node, name string) error {
 	err := g.differs(n.file(name))
 	if !slices.Contains(g.before.Nodes, n) {

@@ -23,7 +23,8 @@ const (
 	sharedHeading = "\n# The rest is the same on every node.\n"
 )
 
-// ownVariables matches the lines of an environment file that differ between nodes, even below sharedHeading.
+// ownVariables matches the lines of an environment file that differ between nodes, even below
+// sharedHeading.
 var ownVariables = regexp.MustCompile(`(?m)^[ \t]*OPENCLAW_(NODE|REGION|HTTP|GOSSIP|ADVERTISE)[ \t]*=.*\n`)
 
 func ownEnvironment(n node) string {
@@ -137,7 +138,8 @@ func (g *generator) tokenSettings() config.Config {
 	return config.Config{APITokenEnv: c.APITokenEnv, APIReadTokenEnv: c.APIReadTokenEnv, AdminTokenEnv: c.AdminTokenEnv}
 }
 
-// setVariable changes this process's environment until undo. An invalid name stays unset, which its reader reports.
+// setVariable changes this process's environment until undo. An invalid name stays unset, which its
+// reader reports.
 func setVariable(name, text string) (undo func()) {
 	old, wasSet := os.LookupEnv(name)
 	_ = os.Setenv(name, text)
@@ -155,7 +157,8 @@ var (
 	comma      = regexp.MustCompile(`["'\s]*,["'\s]*`)
 )
 
-// assignment returns a line that systemd and a shell read alike. It quotes only if it must, because Docker keeps quotes.
+// assignment returns a line that systemd and a shell read alike. It quotes only if it must, because
+// Docker keeps quotes.
 func assignment(name, value string) string {
 	if !plainValue.MatchString(value) {
 		value = `"` + escaper.Replace(value) + `"`

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// releasedTemplates has the digests of the files that 57bd7ac has generated, because its directories have none.
+// releasedTemplates has the digests of the files that 57bd7ac has generated, because its
+// directories have none.
 var releasedTemplates = map[string]string{
 	"monitoring/alertmanager.yml":           "ef8695f41cb10c7a0c70f89f1fc59913",
 	"monitoring/grafana/openclaw-edge.json": "d599108bb9d6ab93fe63e543d28a9e10",
@@ -20,8 +21,8 @@ var releasedTemplates = map[string]string{
 	"monitoring/templates/openclaw.tmpl":    "d0d09f23cf987ba8f42379d08085973a",
 }
 
-// generate writes a file that init derives from its own release, unless it was edited. A file with lists of nodes is meant to be edited, and gets
-// those updated.
+// generate writes a file that init derives from its own release, unless it was edited. A file with
+// lists of nodes is meant to be edited, and gets those updated.
 func (g *generator) generate(name, text string, lists ...list) {
 	template := func(text string) string {
 		for _, render := range lists {

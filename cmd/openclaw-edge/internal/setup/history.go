@@ -14,7 +14,8 @@ import (
 
 const maxVersions = 100 // of one file
 
-// history has the digests of the versions of each file for a machine, by its name in the directory. The latest comes last.
+// history has the digests of the versions of each file for a machine, by its name in the directory.
+// The latest comes last.
 type history map[string][]string
 
 func (h history) isLatest(name, sum string) bool {
@@ -59,8 +60,8 @@ func (g *generator) monitoringFiles() []string {
 	return slices.Compact(names)
 }
 
-// beginHistory takes the files of a directory without a history for those that the machines have. A secret that was
-// rotated on the machines alone is then unknown, so install.sh does not replace it.
+// beginHistory takes the files of a directory without a history for those that the machines have. A
+// secret that was rotated on the machines alone is then unknown, so install.sh does not replace it.
 func (g *generator) beginHistory() {
 	g.before.History = history{}
 	names := g.monitoringFiles()

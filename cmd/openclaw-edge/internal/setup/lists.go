@@ -17,8 +17,8 @@ func addresses(nodes []node, port int) string {
 	return "[" + strings.Join(items, ", ") + "]"
 }
 
-// relist updates the lists in a text. It replaces only what the last run rendered, byte for byte, so it cannot lose an edit.
-// It returns the lists that it did not find, as they should be now.
+// relist updates the lists in a text. It replaces only what the last run rendered, byte for byte,
+// so it cannot lose an edit. It returns the lists that it did not find, as they should be now.
 func (g *generator) relist(text string, lists ...list) (updated, missing string) {
 	for _, render := range lists {
 		old, next := render(g.before.Nodes), render(g.Nodes)
@@ -35,7 +35,8 @@ func (g *generator) relist(text string, lists ...list) (updated, missing string)
 	return text, missing
 }
 
-// maintain creates a file with the given text, or updates the lists in the existing file. The file is private, because edits may add secrets.
+// maintain creates a file with the given text, or updates the lists in the existing file. The file
+// is private, because edits may add secrets.
 func (g *generator) maintain(name, text string, lists ...list) {
 	if _, exists := g.dir.read(name); exists {
 		text = g.dir.readText(name)

@@ -90,7 +90,8 @@ func (g *generator) targetList(nodes []node) string {
 	return "    static_configs: [{targets: " + addresses(nodes, g.Settings.MetricsPort) + "}]\n"
 }
 
-// alertmanager replaces the example nodes in the shipped configuration, and comments out the integrations that have example addresses.
+// alertmanager replaces the example nodes in the shipped configuration, and comments out the
+// integrations that have example addresses.
 func (g *generator) alertmanager(name, text string) {
 	route := strings.Replace(exampleRoutes.FindStringSubmatch(text)[1], "*failover", failoverGroup.FindStringSubmatch(text)[1], 1)
 	routeList := func(nodes []node) (routes string) {

@@ -111,7 +111,8 @@ func (g *generator) checkNamed(name, setting string) (err error) {
 // inConfig matches the place of an error in the config that parseWith makes up.
 var inConfig = regexp.MustCompile(`(?m)^.*` + configFile + `:\d+:\d+: (\S+: )?`)
 
-// parseWith reads a file on the disk through a config that names nothing else, because the real one may need files and variables of a machine.
+// parseWith reads a file on the disk through a config that names nothing else, because the real one
+// may need files and variables of a machine.
 func (g *generator) parseWith(name, section string) (config.Config, error) {
 	text := exampleLimits + fmt.Sprintf(section, strconv.Quote(path.Base(name)))
 	c, _, err := config.Parse(g.dir.path(path.Join(path.Dir(name), configFile)), []byte(text))

@@ -59,7 +59,8 @@ func (n node) listen(port int) string {
 	return fmt.Sprint("0.0.0.0:", port)
 }
 
-// parseHost returns the canonical spelling of a DNS name or an IP address. It is safe in a path, a shell command and a quoted YAML string.
+// parseHost returns the canonical spelling of a DNS name or an IP address. It is safe in a path, a
+// shell command and a quoted YAML string.
 func parseHost(text string) (string, error) {
 	bare := text
 	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {

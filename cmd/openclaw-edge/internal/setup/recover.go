@@ -26,7 +26,8 @@ func (g *generator) copiedNodes(entries []fs.DirEntry) (nodes []node) {
 	return nodes
 }
 
-// recoverState rebuilds the state of a lost directory from files that were copied back from the machines. It has no history, so nothing is deployed.
+// recoverState rebuilds the state of a lost directory from files that were copied back from the
+// machines. It has no history, so nothing is deployed.
 func (g *generator) recoverState(copied []node) (err error) {
 	first := copied[0]
 	s := state{Settings: g.options.Settings}
@@ -54,7 +55,8 @@ func (g *generator) recoverState(copied []node) (err error) {
 	return nil
 }
 
-// members adds the members whose machines are lost too, which the command line names, and restores the order of the lists.
+// members adds the members whose machines are lost too, which the command line names, and restores
+// the order of the lists.
 func (g *generator) members(copied []node, c *config.Config) ([]node, error) {
 	given, err := parseNodes(g.options.Nodes)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 
 const gossipKeyFile = "gossip.key"
 
-// A ring has the digests of the tokens, gossip keys or CAs that are valid together, in their order. Nodes get a change one at a time, so a rotation
-// goes through rings that overlap.
+// A ring has the digests of the tokens, gossip keys or CAs that are valid together, in their order.
+// Nodes get a change one at a time, so a rotation goes through rings that overlap.
 type ring []string
 
 func ringOf[T string | []byte](secrets []T) (r ring) {
@@ -33,7 +33,8 @@ func random() []byte {
 	return secret
 }
 
-// shareSecret shares a file with secrets, which only a new cluster may generate. identify returns the secrets in a copy that must match between nodes.
+// shareSecret shares a file with secrets, which only a new cluster may generate. identify returns
+// the secrets in a copy that must match between nodes.
 func (g *generator) shareSecret(f *sharedFile, generate func() (string, error), identify func(name string) string) (shared, error) {
 	f.sources, f.targets = copiesOf(g.before.Nodes, f.key), copiesOf(g.Nodes, f.key)
 	f.mode, f.isSecret = private, true
@@ -132,8 +133,8 @@ func (g *generator) environment() error {
 	return err
 }
 
-// rotate returns the token of a variable that callers should use: one that was just added, or else the one that they have in their file.
-// It objects to an edit after which nodes would reject them.
+// rotate returns the token of a variable that callers should use: one that was just added, or else
+// the one that they have in their file. It objects to an edit after which nodes would reject them.
 func (g *generator) rotate(s shared, variable, file, used string) (string, error) {
 	if variable == "" {
 		return used, nil

@@ -91,7 +91,8 @@ func (s Settings) persist() (string, error) {
 	return text, nil
 }
 
-// withPasswordReference makes a Redis URL refer to the password's variable, if that is set. Its errors do not repeat the URL.
+// withPasswordReference makes a Redis URL refer to the password's variable, if that is set. Its
+// errors do not repeat the URL.
 func withPasswordReference(address string) (string, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || strings.ContainsAny(address, "?#$") {

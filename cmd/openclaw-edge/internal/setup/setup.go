@@ -7,10 +7,11 @@
 //	DIR/HOST/         that machine's /etc/openclaw-edge
 //	DIR/monitoring/   /etc/prometheus
 //
-// Every run does the same. It creates the files that are missing, with the secrets of those that exist, and updates the lists of nodes. A file that
-// machines share is validated when one copy has changed, and replaces the other copies (see sharedFile). A file that comes from this release is
-// written again unless it was edited (see generate). The run writes nothing until all input has been checked, and repeating an interrupted one
-// completes it.
+// Every run does the same. It creates the files that are missing, with the secrets of those that
+// exist, and updates the lists of nodes. A file that machines share is validated when one copy has
+// changed, and replaces the other copies (see sharedFile). A file that comes from this release is
+// written again unless it was edited (see generate). The run writes nothing until all input has
+// been checked, and repeating an interrupted one completes it.
 //
 // A run cannot know what the machines have. So deploy.sh copies all files to each, and install.sh
 // decides there what they need. That script has the digests of all versions that the directory has
@@ -55,7 +56,8 @@ type Options struct {
 	Renew    bool // issue all certificates again
 	RetireCA bool // remove all other CAs
 
-	// CheckFlags validates a node's variables, each NAME=VALUE, which are also in this process's environment meanwhile. It may be nil.
+	// CheckFlags validates a node's variables, each NAME=VALUE, which are also in this process's
+	// environment meanwhile. It may be nil.
 	CheckFlags func(variables []string, configFile string) (warnings []string, err error)
 }
 
@@ -212,7 +214,8 @@ func (g *generator) readState() error {
 
 const recoveryAdvice = "To recover the directory of a running cluster, copy each machine's /etc/openclaw-edge/* to a subdirectory named like its host"
 
-// begin starts a new cluster. Its state is written first, so that the next run recognizes the directory.
+// begin starts a new cluster. Its state is written first, so that the next run recognizes the
+// directory.
 func (g *generator) begin() error {
 	o := &g.options
 	if o.Renew || o.NewCA || o.RetireCA || len(o.Remove) > 0 {
@@ -230,7 +233,8 @@ func (g *generator) begin() error {
 	return g.before.Settings.check()
 }
 
-// ignoreInGit makes Git ignore all files. Its last matching pattern wins. Deleting the file later is deliberate.
+// ignoreInGit makes Git ignore all files. Its last matching pattern wins. Deleting the file later
+// is deliberate.
 func (g *generator) ignoreInGit() error {
 	const name = ".gitignore"
 	text, exists := g.dir.read(name)

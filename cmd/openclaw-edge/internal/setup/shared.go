@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A sharedFile has a copy for each machine. An edit of one copy is validated, and replaces the copies that are not edited.
+// A sharedFile has a copy for each machine. An edit of one copy is validated, and replaces the
+// copies that are not edited.
 type sharedFile struct {
 	key     string   // in state.Files
 	sources []string // the copies that an operator may have edited
@@ -16,7 +17,8 @@ type sharedFile struct {
 	mode    fs.FileMode
 	check   func(name string) error // validates a copy
 
-	// isSecret marks a file that must never differ between nodes, and that directories without a history have no digest of.
+	// isSecret marks a file that must never differ between nodes, and that directories without a
+	// history have no digest of.
 	isSecret bool
 
 	// These are set if each copy also has a part of its own.

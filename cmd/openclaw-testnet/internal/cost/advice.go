@@ -101,7 +101,8 @@ var remedies = []*remedy{
 // uses reports whether a value of on_partition governs the target.
 func (t *target) uses(p crdt.Policy) bool { return !t.limit.Strict && t.limit.Policy == p }
 
-// renews reports whether a limit gets its capacity back during a fault. If not, on_partition makes little difference.
+// renews reports whether a limit gets its capacity back during a fault. If not, on_partition makes
+// little difference.
 func (t *target) renews() bool {
 	return rateOf(t.limit)*t.duration.Seconds() >= float64(t.limit.Capacity.Whole())
 }
@@ -135,8 +136,8 @@ func advise(sections []*Section) (advice []Advice) {
 	return advice
 }
 
-// changed applies a change to the limits that the advice names. It returns only what their requests can need: these limits, the later quotas
-// of spending chains, and the plan entries of both.
+// changed applies a change to the limits that the advice names. It returns only what their requests
+// can need: these limits, the later quotas of spending chains, and the plan entries of both.
 func (a Advice) changed(all []crdt.Definition, change func(*crdt.Definition)) (limits []crdt.Definition) {
 	needed := slices.Clone(a.Limits)
 	for _, d := range all {

@@ -1,5 +1,5 @@
-// Package cost measures what faults cost a user's limits. It sends the same requests to one fault-free node and, once for each fault, to a
-// cluster in virtual time, and compares the decisions.
+// Package cost measures what faults cost a user's limits. It sends the same requests to one
+// fault-free node and, once for each fault, to a cluster in virtual time, and compares the decisions.
 //
 //	load.go       which requests a limit gets
 //	plans.go      which sizes a customer has

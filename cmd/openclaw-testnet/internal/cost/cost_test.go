@@ -49,8 +49,8 @@ func mustMeasure(t *testing.T, cfg Config, faults []fault) *Report {
 	return report
 }
 
-// The expected figures come from the requests and the manual alone: each side of a partition spends what was left, and the minority gets none
-// of a new window.
+// The expected figures come from the requests and the manual alone: each side of a partition spends
+// what was left, and the minority gets none of a new window.
 func TestFiguresOfAQuotaInAPartition(t *testing.T) {
 	cfg := configOf(t, "{name: minute, capacity: 15, window: minute}")
 	var lawful, denied int
@@ -79,7 +79,8 @@ func TestFiguresOfAQuotaInAPartition(t *testing.T) {
 	}
 }
 
-// doubleSpending returns what the two sides of the partition give the heavy key in the first window, beyond the capacity.
+// doubleSpending returns what the two sides of the partition give the heavy key in the first
+// window, beyond the capacity.
 func doubleSpending(requests []request, capacity int64) int64 {
 	asked := make(map[bool]int64)
 	for _, r := range requests {
@@ -110,8 +111,9 @@ func TestStrictLimitsHaveNoExcess(t *testing.T) {
 	}
 }
 
-// The expected figures come from the requests and the manual alone. The minority has 3 s of reduced refill, and then each of its keys gets
-// what is left in its bucket. The default capacity would be used up by the first request.
+// The expected figures come from the requests and the manual alone. The minority has 3 s of reduced
+// refill, and then each of its keys gets what is left in its bucket. The default capacity would be
+// used up by the first request.
 func TestFiguresOfAPlanInAPartition(t *testing.T) {
 	cfg := configOf(t, "{name: api, capacity: 1, refill_rate: 1/h}\nplans: {pro: {api: {capacity: 4, refill_rate: 15/m}}}")
 	cfg.FaultDuration = 40 * time.Second
@@ -308,7 +310,8 @@ func TestNamesStayTextInThePage(t *testing.T) {
 	}
 }
 
-// Every block of the manual that loads and has limits is a complete config. Below the full tier, a sample meets one fault.
+// Every block of the manual that loads and has limits is a complete config. Below the full tier, a
+// sample meets one fault.
 func TestConfigsOfTheManual(t *testing.T) {
 	pages, err := filepath.Glob("../../../openclaw-edge/docs/*/*.md")
 	top, _ := filepath.Glob("../../../openclaw-edge/docs/*.md")

@@ -117,7 +117,8 @@ func (t *target) admissions(outcomes []outcome) (times []time.Duration) {
 	return times
 }
 
-// excess returns how many tokens too many the heavy key has at a time, given its admissions by one node and by the cluster.
+// excess returns how many tokens too many the heavy key has at a time, given its admissions by one
+// node and by the cluster.
 func (t *target) excess(due, got []time.Duration, now time.Duration) int64 {
 	until := func(times []time.Duration, end time.Duration) int64 {
 		count, _ := slices.BinarySearch(times, end+1)
@@ -128,14 +129,15 @@ func (t *target) excess(due, got []time.Duration, now time.Duration) int64 {
 	}
 	allowed := until(due, now)
 	if t.limit.Strict {
-		// The leader sees requests later than one node, and some not at all. So it may grant tokens that one node lost to a full bucket or to
-		// an earlier lockout, which is no excess.
+		// The leader sees requests later than one node, and some not at all. So it may grant tokens
+		// that one node lost to a full bucket or to an earlier lockout, which is no excess.
 		allowed = max(allowed, t.entitlement(now))
 	}
 	return until(got, now) - allowed
 }
 
-// entitlement returns the most that the limit's numbers allow the heavy key from its first request until now.
+// entitlement returns the most that the limit's numbers allow the heavy key from its first request
+// until now.
 func (t *target) entitlement(now time.Duration) int64 {
 	d, tokens := t.limit, int64(t.capacity)
 	switch {

@@ -16,8 +16,8 @@ const (
 	lawfulShare = 0.8 // of its limit that a lawful key uses
 	overload    = 3   // the heavy key asks for this many times its limit, so that each region alone can use it up
 
-	// Requests per second, of the heavy key and of one region's lawful keys. The minimum lets a denial show in every second, and the maximum
-	// bounds the time that a run takes.
+	// Requests per second, of the heavy key and of one region's lawful keys. The minimum lets a
+	// denial show in every second, and the maximum bounds the time that a run takes.
 	minPace = 1.0
 	maxPace = 40.0
 )
@@ -92,8 +92,9 @@ func newLoad(cfg Config) *load {
 	return l
 }
 
-// unconditional returns a limit that counts and enforces every request, under any key. Which requests a limit selects does not change what a
-// fault does to its buckets, and this way even a global limit has separate buckets for lawful and heavy callers.
+// unconditional returns a limit that counts and enforces every request, under any key. Which
+// requests a limit selects does not change what a fault does to its buckets, and this way even a
+// global limit has separate buckets for lawful and heavy callers.
 func unconditional(d crdt.Definition) crdt.Definition {
 	d.Key, d.Amount = "", ""
 	d.When, d.Unless = nil, nil
@@ -104,7 +105,8 @@ func unconditional(d crdt.Definition) crdt.Definition {
 	return d
 }
 
-// fit sizes the requests for the tightest of some limits. A spending chain counts as one limit with the sum of its quotas.
+// fit sizes the requests for the tightest of some limits. A spending chain counts as one limit with
+// the sum of its quotas.
 func (t *target) fit(limits []string) {
 	var sizes []size
 	for _, next := range limits {
@@ -129,7 +131,8 @@ func (t *target) fit(limits []string) {
 	}
 }
 
-// hold is how long a caller holds a slot of a concurrency limit. A large limit gets longer calls, so that fewer of them fill it.
+// hold is how long a caller holds a slot of a concurrency limit. A large limit gets longer calls,
+// so that fewer of them fill it.
 func hold(d *crdt.Definition) time.Duration {
 	return time.Duration(min(max(d.Capacity.Whole(), 5), 30)) * time.Second
 }
@@ -148,8 +151,8 @@ func rateOf(d *crdt.Definition) float64 {
 	return max(d.Rate.PerSecond(), d.MaxRate.PerSecond())
 }
 
-// rush is the time in which the heavy key asks each region for a whole budget. It does not grow with a long fault, so that the short faults
-// meet the same overload.
+// rush is the time in which the heavy key asks each region for a whole budget. It does not grow
+// with a long fault, so that the short faults meet the same overload.
 func (t *target) rush() time.Duration { return min(t.duration, time.Minute) }
 
 // budget is about the most that a key can use during the rush.
@@ -158,7 +161,8 @@ func (t *target) budget() float64 { return t.capacity + t.rate*t.rush().Seconds(
 // loadEnd is the end of the longest run.
 func (t *target) loadEnd() time.Duration { return max(faultStart+t.duration, restartsEnd) + recovery }
 
-// lawfulRate is the tokens per second of a lawful key. If little comes back during a run, the key spends the capacity instead.
+// lawfulRate is the tokens per second of a lawful key. If little comes back during a run, the key
+// spends the capacity instead.
 func (t *target) lawfulRate(s size) float64 {
 	return lawfulShare * max(s.rate, s.capacity/(t.loadEnd()-loadStart).Seconds())
 }
@@ -212,7 +216,8 @@ func (t *target) heavyPace() float64 {
 	return min(max(pace, overload*minPace), maxPace)
 }
 
-// addHeavy adds one key that calls all regions. It starts with the fault, because a full bucket is the worst case.
+// addHeavy adds one key that calls all regions. It starts with the fault, because a full bucket is
+// the worst case.
 func (t *target) addHeavy(random *rand.Rand) {
 	gap := seconds(1 / t.heavyPace())
 	for at := faultStart + gap/2; at < t.loadEnd(); at += gap {

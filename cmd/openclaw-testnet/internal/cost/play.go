@@ -32,8 +32,9 @@ type player struct {
 	net *local.Testnet
 }
 
-// play sends all requests to a new testnet while a fault happens, and returns the outcomes by target and request. It must be called at the start
-// of a bubble. Each request has its own goroutine, so a slow decision delays no other.
+// play sends all requests to a new testnet while a fault happens, and returns the outcomes by
+// target and request. It must be called at the start of a bubble. Each request has its own
+// goroutine, so a slow decision delays no other.
 func play(ctx context.Context, cfg local.Config, f fault, targets []*target) (outcomes [][]outcome, err error) {
 	p := &player{began: time.Now()}
 	if p.net, err = local.New(cfg); err != nil {

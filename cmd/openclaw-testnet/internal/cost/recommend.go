@@ -20,7 +20,8 @@ func (r *recommendation) Lead() string {
 	return "Consider"
 }
 
-// recommend plays the partition again with the advice followed, and picks the first advice that lowers its figure.
+// recommend plays the partition again with the advice followed, and picks the first advice that
+// lowers its figure.
 func (r *Report) recommend(ctx context.Context, cfg Config) error {
 	played := slices.DeleteFunc(slices.Clone(r.Faults), func(f fault) bool { return f.Name != partition })
 	for i, a := range r.Advice {

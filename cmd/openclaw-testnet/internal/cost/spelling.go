@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// spelling is the rates and windows of a config file as text. A definition has only their values, in which 600/m and 10 are the same.
+// spelling is the rates and windows of a config file as text. A definition has only their values,
+// in which 600/m and 10 are the same.
 type spelling struct {
 	Limits []spelledLimit
 	Plans  map[string]map[string]spelledLimit

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// maxWorst is the number of limits that fit on a phone's first screen, together with the recommendation.
+// maxWorst is the number of limits that fit on a phone's first screen, together with the
+// recommendation.
 const maxWorst = 3
 
 // Verdict is the summary of a report. It leaves out groups, whose figures repeat those of their limits.
@@ -24,8 +25,8 @@ type finding struct {
 	Plans string // when its other customers are denied
 }
 
-// ranked returns the sections by what the partition costs them. Denials come before an excess, and first those of customers with a plan.
-// Groups come last.
+// ranked returns the sections by what the partition costs them. Denials come before an excess, and
+// first those of customers with a plan. Groups come last.
 func (r *Report) ranked() []*Section {
 	class := func(s *Section) int {
 		row := s.row(partition)
@@ -124,7 +125,8 @@ func (r *Report) Verdict() Verdict {
 	return v
 }
 
-// needingAMajority returns the limits and groups that deny requests in the partition, and include a strict limit.
+// needingAMajority returns the limits and groups that deny requests in the partition, and include a
+// strict limit.
 func (r *Report) needingAMajority() (names []string) {
 	for _, s := range r.Sections {
 		if s.row(partition).Denied > 0 && s.target.has(func(d crdt.Definition) bool { return d.Strict }) {

@@ -16,8 +16,9 @@ const (
 	slowPass = time.Second // how long a pass may take before the node counts as slow
 )
 
-// backlog holds the lines that the next pass takes. When it is full, the reader waits for that pass, so that a fast input loses nothing. But it
-// drops lines once a pass is slow, until one is fast again, so that a slow node does not hold up the log's writer.
+// backlog holds the lines that the next pass takes. When it is full, the reader waits for that
+// pass, so that a fast input loses nothing. But it drops lines once a pass is slow, until one is
+// fast again, so that a slow node does not hold up the log's writer.
 type backlog struct {
 	full  chan struct{} // asks for an early pass
 	taken chan struct{} // wakes the reader
@@ -59,7 +60,8 @@ func (b *backlog) fill(ctx context.Context, log io.Reader) error {
 	return nil
 }
 
-// skipLine discards the rest of a line that is too long. A client may have written it, so it must not be read as a line of its own.
+// skipLine discards the rest of a line that is too long. A client may have written it, so it must
+// not be read as a line of its own.
 func (b *backlog) skipLine(in *bufio.Reader) error {
 	b.mu.Lock()
 	b.lost.tooLong++

@@ -18,7 +18,8 @@ const (
 	tooLong   = 8193 // bytes of a value that a node does not evaluate, and treats as a match
 )
 
-// describer writes requests as api.Describe does, but leaves out what the log lacks. It reuses its memory.
+// describer writes requests as api.Describe does, but leaves out what the log lacks. It reuses its
+// memory.
 type describer struct {
 	attributes []attribute
 	values     []string // of all attributes
@@ -114,8 +115,9 @@ func (a attribute) appendTo(text []byte) []byte {
 
 func (a attribute) size() int { return len(a.appendTo(nil)) }
 
-// shorten makes the description fit a node's limit, so that a client neither escapes with a large request, nor makes the node reject the batch. It
-// replaces the largest attributes first, by values that are still too long to be evaluated. If those do not fit, it drops their padding, and at last
+// shorten makes the description fit a node's limit, so that a client neither escapes with a large
+// request, nor makes the node reject the batch. It replaces the largest attributes first, by values
+// that are still too long to be evaluated. If those do not fit, it drops their padding, and at last
 // whole attributes.
 func (d *describer) shorten() {
 	slices.SortStableFunc(d.attributes, func(a, b attribute) int { return cmp.Compare(b.size(), a.size()) })
@@ -133,7 +135,8 @@ func (d *describer) shorten() {
 	}
 }
 
-// shortened returns the attribute with only the start of its first value, padded to a length. Of X-Forwarded-For, it keeps the last hops instead.
+// shortened returns the attribute with only the start of its first value, padded to a length. Of
+// X-Forwarded-For, it keeps the last hops instead.
 func (a attribute) shortened(length int) attribute {
 	if a.name == forwardedFor {
 		hops := strings.Join(a.values, ",")

@@ -1,4 +1,5 @@
-// Package observe reports the responses in a live access log to a node, for the limits that count by status.
+// Package observe reports the responses in a live access log to a node, for the limits that count
+// by status.
 //
 //	log ─▶ backlog ─▶ accesslog ─▶ selection ─▶ description ─▶ batch ─▶ POST /v1/observe/{limit}
 //	                                   ▲                                          │
@@ -42,7 +43,8 @@ type Options struct {
 	Fields map[string]string // as in accesslog.Config
 	Format string            // as in accesslog.Config
 
-	// Post sends a body to the node's /v1/observe/{limit}, and returns that of the response. isFatal says that err ends Run, as a wrong token does.
+	// Post sends a body to the node's /v1/observe/{limit}, and returns that of the response.
+	// isFatal says that err ends Run, as a wrong token does.
 	Post func(body []byte) (response []byte, isFatal bool, err error)
 
 	Warn     func(message string)
@@ -67,10 +69,12 @@ type observer struct {
 	batchSize int // of the encoded responses
 }
 
-// Run reports the responses in the log until it ends or ctx is canceled, and then sends what it has read. It fails if the log cannot be read, if
-// Post says so, or if the log ends while the node does not respond.
+// Run reports the responses in the log until it ends or ctx is canceled, and then sends what it has
+// read. It fails if the log cannot be read, if Post says so, or if the log ends while the node does
+// not respond.
 //
-// One goroutine reads the log. A read cannot be interrupted, so that goroutine may outlive Run until its read returns.
+// One goroutine reads the log. A read cannot be interrupted, so that goroutine may outlive Run
+// until its read returns.
 func Run(ctx context.Context, o Options) error {
 	if _, err := accesslog.NewStream(strings.NewReader(""), accesslog.Config{Fields: o.Fields, Format: o.Format}); err != nil {
 		return err
@@ -134,7 +138,8 @@ func (o *observer) pass() (err error) {
 	return err
 }
 
-// report parses lines, and sends those that a limit may count. After a failed request, it drops the rest.
+// report parses lines, and sends those that a limit may count. After a failed request, it drops the
+// rest.
 func (o *observer) report(lines []byte) (err error) {
 	s := o.selection // a response may replace it, but the entries are read for this one
 	if len(lines) == 0 || len(s.limits) == 0 {

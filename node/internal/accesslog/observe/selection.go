@@ -64,8 +64,9 @@ func (s *selection) require(limits []observed.Limit) (needs []need) {
 	return needs
 }
 
-// forgeable returns the attributes of a limit's key that come from a header that no field names. A log has headers as the client sent them, so a
-// client could have somebody else banned. X-Forwarded-For is safe, because the node reads only what its trusted proxies wrote.
+// forgeable returns the attributes of a limit's key that come from a header that no field names. A
+// log has headers as the client sent them, so a client could have somebody else banned.
+// X-Forwarded-For is safe, because the node reads only what its trusted proxies wrote.
 func (s *selection) forgeable(l observed.Limit) []string {
 	return slices.DeleteFunc(slices.Clone(l.Key), func(attribute string) bool {
 		header := headerOf(attribute)

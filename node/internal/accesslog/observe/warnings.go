@@ -8,7 +8,8 @@ import (
 
 const warnEvery = time.Minute
 
-// warnings counts problems, and prints each kind at most once in warnEvery. Kinds come from this package and the node's config, never from the log.
+// warnings counts problems, and prints each kind at most once in warnEvery. Kinds come from this
+// package and the node's config, never from the log.
 type warnings struct {
 	print    func(string)
 	problems []problem

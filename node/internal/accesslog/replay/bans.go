@@ -13,7 +13,8 @@ import (
 
 var reasonNoStatus = lacks("the response's status", "status")
 
-// groupOf returns the group in which a limit with denied_by sees the most of the limits that it names, or "" for any other limit.
+// groupOf returns the group in which a limit with denied_by sees the most of the limits that it
+// names, or "" for any other limit.
 func groupOf(ban *crdt.Definition, limits []crdt.Definition) (best string) {
 	if ban.CountWhen == nil {
 		return ""
@@ -33,7 +34,8 @@ func groupOf(ban *crdt.Definition, limits []crdt.Definition) (best string) {
 	return best
 }
 
-// addCompanions completes the group of a limit that is played alone, if it counts the denials of other limits.
+// addCompanions completes the group of a limit that is played alone, if it counts the denials of
+// other limits.
 func (p *player) addCompanions(g *group) {
 	ban := g.members[0]
 	name := groupOf(ban.limit, p.limits)
@@ -46,7 +48,8 @@ func (p *player) addCompanions(g *group) {
 	}
 }
 
-// unknownDenial returns why the log cannot tell whether a limit in the denied_by of ban denies an entry, or "".
+// unknownDenial returns why the log cannot tell whether a limit in the denied_by of ban denies an
+// entry, or "".
 func (g *group) unknownDenial(ban *tally) string {
 	for _, t := range g.members {
 		if t.skipped != "" && t.skipped != reasonNoKey && slices.Contains(ban.limit.CountWhen.DeniedBy, t.limit.Name) {
@@ -56,7 +59,8 @@ func (g *group) unknownDenial(ban *tally) string {
 	return ""
 }
 
-// countBans counts the decided request in the limits with count_when, and notes the keys that are banned from then on.
+// countBans counts the decided request in the limits with count_when, and notes the keys that are
+// banned from then on.
 func (p *player) countBans(g *group, e *accesslog.Entry) {
 	var last *tally
 	for i, t := range p.askers {

@@ -18,7 +18,8 @@ const (
 	maxBuckets = 16_000_000 // the largest valid value of max_buckets
 )
 
-// node is a cluster of one member, whose time is that of the log. Its limiters share the clocks, but no buckets.
+// node is a cluster of one member, whose time is that of the log. Its limiters share the clocks,
+// but no buckets.
 type node struct {
 	now      time.Time
 	view     *gossip.View
@@ -69,8 +70,9 @@ func (n *node) advance(now time.Time) {
 	}
 }
 
-// sweep frees the buckets that are full or belong to past windows. It is called for each request, and sweeps one shard at an interval that grows with
-// the number of keys. Sweeping by time, as a real node does, would make a long and quiet log visit the same buckets over and over.
+// sweep frees the buckets that are full or belong to past windows. It is called for each request,
+// and sweeps one shard at an interval that grows with the number of keys. Sweeping by time, as a
+// real node does, would make a long and quiet log visit the same buckets over and over.
 func (n *node) sweep(keys int) {
 	n.requests++
 	if n.requests < 64+2*keys/store.Shards {
@@ -82,7 +84,8 @@ func (n *node) sweep(keys int) {
 	n.shard, n.requests = (n.shard+1)%store.Shards, 0
 }
 
-// enforced returns the limit d as a replay uses it: not in shadow mode, not strict (so that it needs no leader), and with room for a bucket for every key.
+// enforced returns the limit d as a replay uses it: not in shadow mode, not strict (so that it
+// needs no leader), and with room for a bucket for every key.
 func enforced(d crdt.Definition) crdt.Definition {
 	d.Strict = false
 	d.Shadow = false
@@ -90,8 +93,8 @@ func enforced(d crdt.Definition) crdt.Definition {
 	return d
 }
 
-// twin returns a limit with the same rate or window as d, but with unlimited capacity. A key's peak usage in the twin is the capacity that the key
-// needs.
+// twin returns a limit with the same rate or window as d, but with unlimited capacity. A key's peak
+// usage in the twin is the capacity that the key needs.
 func twin(d *crdt.Definition) crdt.Definition {
 	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Sliding: d.Sliding, Zone: d.Zone, Key: d.Key, CountWhen: d.CountWhen}
 	t.SetInterval(d.Interval())

@@ -20,8 +20,8 @@ import (
 
 const reasonNoKey = "the request lacks the key, repeats it or has an invalid one, so a node would answer 400"
 
-// player decides the requests of a log. It repeats the steps of decision.Service instead of calling it, because it must skip the limits of a group that
-// it cannot evaluate from the log.
+// player decides the requests of a log. It repeats the steps of decision.Service instead of calling
+// it, because it must skip the limits of a group that it cannot evaluate from the log.
 type player struct {
 	limits  []crdt.Definition // all limits of the config, after conversion by the function enforced
 	tallies []*tally          // one for each limit that is played, in the order of their names
@@ -44,7 +44,8 @@ type player struct {
 	unbanned []limiter.Ask // see countTwin
 }
 
-// group is the limits that a request has to pass together. A limit that is played alone is a group of one.
+// group is the limits that a request has to pass together. A limit that is played alone is a group
+// of one.
 type group struct {
 	members []*tally
 	limiter *limiter.Limiter
@@ -52,7 +53,8 @@ type group struct {
 	requests, denied int // each request counts once
 }
 
-// newPlayer returns a player for the named limit or group. If name is empty, it plays each limit on its own.
+// newPlayer returns a player for the named limit or group. If name is empty, it plays each limit on
+// its own.
 func newPlayer(limits []crdt.Definition, name string) (*player, error) {
 	set, err := crdt.NewSet(0, 0, limits)
 	if err != nil {
@@ -109,7 +111,8 @@ func (p *player) start(now time.Time) (err error) {
 		if g.members[0].limit.Then == "" && len(g.members) == 1 {
 			continue
 		}
-		// A spending chain or a group needs its own limiter. Its limits may be also replayed one by one, and the two replays must not share buckets.
+		// A spending chain or a group needs its own limiter. Its limits may be also replayed one by
+		// one, and the two replays must not share buckets.
 		if g.limiter, err = p.node.addLimiter(p.limits); err != nil {
 			return err
 		}
@@ -143,7 +146,8 @@ func (p *player) play(e *accesslog.Entry) {
 	p.node.sweep(keys)
 }
 
-// bind makes an entry the current request. Its target is not parsed, so that an unusual spelling reaches the conditions unchanged.
+// bind makes an entry the current request. Its target is not parsed, so that an unusual spelling
+// reaches the conditions unchanged.
 func (p *player) bind(e *accesslog.Entry) {
 	r := &p.http
 	r.Method = e.Method
@@ -185,7 +189,8 @@ func (p *player) decide(g *group, e *accesslog.Entry, subject *match.Request) {
 	p.countBans(g, e)
 }
 
-// prepare adds the takes of one limit to the current request, if it applies. It returns why the request is unknown for the limit, or "".
+// prepare adds the takes of one limit to the current request, if it applies. It returns why the
+// request is unknown for the limit, or "".
 func (p *player) prepare(g *group, t *tally, e *accesslog.Entry, subject *match.Request) (reason string) {
 	if reason := unmet(t.conditionNeeds, e); reason != "" {
 		return reason
@@ -242,8 +247,8 @@ func (p *player) count() {
 	}
 }
 
-// needed returns the smallest capacity that would allow the take a. To find it, it repeats the take on a copy of the limit with unlimited capacity; see
-// the function twin.
+// needed returns the smallest capacity that would allow the take a. To find it, it repeats the take
+// on a copy of the limit with unlimited capacity; see the function twin.
 func (p *player) needed(a *limiter.Ask) int64 {
 	l := p.twins.Find(a.Limit.Name)
 	asks := []limiter.Ask{{Key: a.Key, Decision: limiter.Decision{Limit: l, Cost: 1}}}

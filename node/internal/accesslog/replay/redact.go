@@ -18,7 +18,8 @@ var credentials = regexp.MustCompile(`(?i)authorization|cookie|token|key`)
 
 var query = regexp.MustCompile(`\?[^\s"]+`)
 
-// redactor makes skipped lines safe to print. Their format is unknown, so it cannot tell where a secret ends, and cuts the line where one may begin.
+// redactor makes skipped lines safe to print. Their format is unknown, so it cannot tell where a
+// secret ends, and cuts the line where one may begin.
 type redactor struct {
 	names   *regexp.Regexp // matches the names that may precede a secret
 	hideAll bool           // a secret is in a field that has no name in the line
@@ -68,7 +69,8 @@ func (r redactor) redact(line string) string {
 	return escape(text)
 }
 
-// escape replaces what a terminal would not show as text. Unlike strconv.Quote, it leaves the many quotes of a log line alone.
+// escape replaces what a terminal would not show as text. Unlike strconv.Quote, it leaves the many
+// quotes of a log line alone.
 func escape(text string) string {
 	quoted := strconv.QuoteToGraphic(text)
 	return strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(quoted[1 : len(quoted)-1])

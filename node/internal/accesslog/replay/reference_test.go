@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// referenceConfig defines the same limits as referenceLimits. Their rates are exact in thousandths of a token per millisecond.
+// referenceConfig defines the same limits as referenceLimits. Their rates are exact in thousandths
+// of a token per millisecond.
 const referenceConfig = `
 limits:
   - {name: bucket, key: ip, capacity: 6, refill_rate: 1, strict: true}
@@ -23,8 +24,8 @@ groups:
   site: [bucket, daily, login, short]
 `
 
-// referenceLimit is a reference implementation that shares no code with the limiter. It has a fixed window or, if window is nil, refills one token per
-// second.
+// referenceLimit is a reference implementation that shares no code with the limiter. It has a fixed
+// window or, if window is nil, refills one token per second.
 type referenceLimit struct {
 	name     string
 	capacity int64

@@ -1,5 +1,5 @@
-// Package replay plays access logs through the limiter of a node, in virtual time. It reports whom each limit would deny, and which capacity
-// each key needs.
+// Package replay plays access logs through the limiter of a node, in virtual time. It reports whom
+// each limit would deny, and which capacity each key needs.
 //
 //	replay.go        Run, and its options
 //	requirements.go  the attributes that a limit reads, and whether a line has them
@@ -29,10 +29,12 @@ type Options struct {
 	Limit string // a limit, or a group whose limits decide together; "": each limit alone
 	Top   int    // how many of the most denied keys to list for each limit
 
-	// Format is the log_format string of nginx that wrote the logs. If it is empty, the format is detected.
+	// Format is the log_format string of nginx that wrote the logs. If it is empty, the format is
+	// detected.
 	Format string
 
-	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted JSON path, or to remote_user.
+	// Fields maps time, ip, method, host, uri, status or the canonical name of a header to a dotted
+	// JSON path, or to remote_user.
 	Fields map[string]string
 }
 

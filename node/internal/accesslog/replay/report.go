@@ -24,7 +24,8 @@ type Report struct {
 	Warnings     []string `json:"-"`
 }
 
-// GroupReport is what the limits of a group would have done together. A request that several limits deny counts once.
+// GroupReport is what the limits of a group would have done together. A request that several limits
+// deny counts once.
 type GroupReport struct {
 	Name     string `json:"name"`
 	Requests int    `json:"requests"` // the number of requests that at least one limit decided
@@ -42,15 +43,17 @@ type LimitReport struct {
 	Needed     Needed      `json:"needed"`
 	Top        []DeniedKey `json:"top"`
 
-	// BannedKeys is the number of keys that used up a limit with count_when, even if they sent no further request. It is nil for other limits.
+	// BannedKeys is the number of keys that used up a limit with count_when, even if they sent no
+	// further request. It is nil for other limits.
 	BannedKeys *int `json:"banned_keys,omitempty"`
 
-	// Suggested is a capacity that suits nearly all keys. It is zero if there are no keys, and for a limit with count_when.
+	// Suggested is a capacity that suits nearly all keys. It is zero if there are no keys, and for
+	// a limit with count_when.
 	Suggested int64 `json:"suggested,omitempty"`
 }
 
-// Needed summarizes, as nearest-rank percentiles over all keys, the smallest capacity with which a key would never have been denied. It is zero if there
-// are no keys.
+// Needed summarizes, as nearest-rank percentiles over all keys, the smallest capacity with which a
+// key would never have been denied. It is zero if there are no keys.
 type Needed struct {
 	P50 int64 `json:"p50"`
 	P99 int64 `json:"p99"`
@@ -187,8 +190,8 @@ const (
 	minVisitors = 5 // fewer keys are taken for outliers
 )
 
-// suggest returns a capacity that suits 99% of all keys. Crawlers can outnumber visitors a hundredfold, so it also suits 90% of the keys that need more
-// than a crawler.
+// suggest returns a capacity that suits 99% of all keys. Crawlers can outnumber visitors a
+// hundredfold, so it also suits 90% of the keys that need more than a crawler.
 func suggest(sorted []int64) int64 {
 	capacity := percentile(sorted, 99)
 	for need := int64(1); need <= crawlerNeed; need++ {

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/match"
 )
 
-// firstWindow is the earliest time, in Unix nanoseconds, for which crdt.Generation can distinguish windows.
+// firstWindow is the earliest time, in Unix nanoseconds, for which crdt.Generation can distinguish
+// windows.
 var firstWindow = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
 
 // need is an attribute that a limit reads.
@@ -32,8 +33,9 @@ func unmet(needs []need, e *accesslog.Entry) string {
 	return ""
 }
 
-// conditionNeeds returns the attributes that a limit's conditions read, and adds them to wanted. A node applies a limit whose conditions
-// it cannot evaluate. A replay counts such a request as unknown instead, because applying the limit would be a guess.
+// conditionNeeds returns the attributes that a limit's conditions read, and adds them to wanted. A
+// node applies a limit whose conditions it cannot evaluate. A replay counts such a request as
+// unknown instead, because applying the limit would be a guess.
 func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	sources := map[string]key.Source{
 		api.AttrMethod: key.Method, api.AttrHost: key.Host, api.AttrPath: key.Path, api.AttrPeer: key.IP,
@@ -64,7 +66,8 @@ func readsForwardedFor(d *crdt.Definition) bool {
 	})
 }
 
-// decisionNeeds returns the attributes that are needed to decide a request to which the limit applies, and adds them to wanted.
+// decisionNeeds returns the attributes that are needed to decide a request to which the limit
+// applies, and adds them to wanted.
 func decisionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	switch {
 	case d.InFlight:

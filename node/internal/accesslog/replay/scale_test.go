@@ -19,8 +19,8 @@ func steadyHit(i, keys int, gap time.Duration) hit {
 	return hit{at: at, ip: fmt.Sprintf("198.18.%d.%d", key/256, key%256), method: "GET", path: "/products/shoes?page=2"}
 }
 
-// heapProbe is an empty reader that records the size of the live heap when it is read. Placed between parts of a log, it measures the heap at that
-// point.
+// heapProbe is an empty reader that records the size of the live heap when it is read. Placed
+// between parts of a log, it measures the heap at that point.
 type heapProbe struct{ bytes int64 }
 
 func (p *heapProbe) Read([]byte) (int, error) {
@@ -72,7 +72,8 @@ func BenchmarkReplay(b *testing.B) {
 	}
 }
 
-// cpuTime returns the CPU time of the process. It includes the garbage collector, and does not depend on what else the machine runs.
+// cpuTime returns the CPU time of the process. It includes the garbage collector, and does not
+// depend on what else the machine runs.
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &usage)

@@ -13,7 +13,8 @@ func slidingConfig(capacity int64, window time.Duration) string {
 	return fmt.Sprintf("limits: [{name: a, key: ip, capacity: %d, window: %.0fs, sliding: true}]", capacity, window.Seconds())
 }
 
-// exactLog plays sorted times against a log of every allowed request. A request still counts when it is exactly one window old.
+// exactLog plays sorted times against a log of every allowed request. A request still counts when
+// it is exactly one window old.
 func exactLog(times []time.Time, capacity int, window time.Duration) (denied int, peak int64) {
 	var log []time.Time
 	for _, at := range times {
@@ -30,7 +31,8 @@ func exactLog(times []time.Time, capacity int, window time.Duration) (denied int
 	return denied, peak
 }
 
-// exactLogReport returns the report of an exact log for each address. It shares no code with the limiter.
+// exactLogReport returns the report of an exact log for each address. It shares no code with the
+// limiter.
 func exactLogReport(hits []hit, capacity int, window time.Duration) LimitReport {
 	times := map[string][]time.Time{}
 	for _, h := range hits {
@@ -56,8 +58,9 @@ func exactLogReport(hits []hit, capacity int, window time.Duration) LimitReport 
 	return r
 }
 
-// A sliding window counts requests in time slices, called cells. Here the timestamps are whole seconds and the cells are shorter than a second, so no cell
-// mixes requests of different times, and the result is exact.
+// A sliding window counts requests in time slices, called cells. Here the timestamps are whole
+// seconds and the cells are shorter than a second, so no cell mixes requests of different times,
+// and the result is exact.
 func TestASlidingWindowMatchesAnExactLog(t *testing.T) {
 	format := logFormats["common"]
 	hits := traffic(3, 8000, format.unit)
@@ -71,8 +74,9 @@ func TestASlidingWindowMatchesAnExactLog(t *testing.T) {
 	}
 }
 
-// A sliding window counts requests in time slices of 1/32 of its length. With millisecond timestamps, a slice mixes requests of different times, so a
-// request can count for up to 33/32 of the window.
+// A sliding window counts requests in time slices of 1/32 of its length. With millisecond
+// timestamps, a slice mixes requests of different times, so a request can count for up to 33/32 of
+// the window.
 func TestTheNeededCapacityOfASlidingWindowIsTheSmallestThatDeniesNothing(t *testing.T) {
 	format := logFormats["envoy"]
 	hits := traffic(4, 4000, format.unit)

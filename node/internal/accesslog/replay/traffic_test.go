@@ -17,8 +17,8 @@ type hit struct {
 	ip, method, path string
 }
 
-// traffic returns requests around midnight in New York. A few clients send most of them, they come in bursts, and they are up to a minute out of
-// order. Their times are multiples of unit.
+// traffic returns requests around midnight in New York. A few clients send most of them, they come
+// in bursts, and they are up to a minute out of order. Their times are multiples of unit.
 func traffic(seed uint64, count int, unit time.Duration) (hits []hit) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	now := time.Date(2015, 6, 1, 3, 30, 0, 0, time.UTC)
@@ -57,7 +57,8 @@ func caddy(h hit) string {
 		h.at.Unix(), h.at.Nanosecond(), h.ip, h.method, h.path)
 }
 
-// logFormat describes an access log format: the resolution of its timestamps, how it formats a request, and a typical line that holds no request.
+// logFormat describes an access log format: the resolution of its timestamps, how it formats a
+// request, and a typical line that holds no request.
 type logFormat struct {
 	unit  time.Duration
 	line  func(hit) string

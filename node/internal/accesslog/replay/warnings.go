@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// A bucket that refills completely within quickFill is so small that the timing of requests within one second matters. For such limits, timestamps in
-// whole seconds make the result imprecise.
+// A bucket that refills completely within quickFill is so small that the timing of requests within
+// one second matters. For such limits, timestamps in whole seconds make the result imprecise.
 const quickFill = 10 * time.Second
 
 // warnings returns what may make a report misleading.
@@ -99,7 +99,8 @@ func (t *tally) warnings(hasFraction bool) (all []string) {
 	return all
 }
 
-// mostDeniedAddress returns the address in the most denied key, if there is one. For an IPv6 network, it returns the first address.
+// mostDeniedAddress returns the address in the most denied key, if there is one. For an IPv6
+// network, it returns the first address.
 func (t *tally) mostDeniedAddress() (netip.Addr, bool) {
 	parts := keyParts(t.limit)
 	at := slices.IndexFunc(parts, func(p key.Part) bool { return p.Source == key.IP })
@@ -114,8 +115,8 @@ func (t *tally) mostDeniedAddress() (netip.Addr, bool) {
 	return key.ParseAddr(address)
 }
 
-// isPrivate reports whether an address is private, loopback or link-local. The unspecified address counts too, because it is the first address of the
-// network that contains ::1.
+// isPrivate reports whether an address is private, loopback or link-local. The unspecified address
+// counts too, because it is the first address of the network that contains ::1.
 func isPrivate(a netip.Addr) bool {
 	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified()
 }

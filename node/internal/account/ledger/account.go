@@ -1,5 +1,6 @@
-// Package ledger defines the replicated records of operators' changes to customers: accounts, grants and erasures. Merging them is
-// commutative, associative and idempotent. The package has no clock, lock or I/O.
+// Package ledger defines the replicated records of operators' changes to customers: accounts,
+// grants and erasures. Merging them is commutative, associative and idempotent. The package has no
+// clock, lock or I/O.
 //
 //	account.go  a customer's plan, block and overrides
 //	grant.go    top-ups, and erasures
@@ -23,10 +24,12 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was away for longer can bring the value back.
+// TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was
+// away for longer can bring the value back.
 const TombstoneTTL = 35 * 24 * time.Hour
 
-// Register is a last-writer-wins value. An empty Value with a timestamp in At is a tombstone, which records a removal.
+// Register is a last-writer-wins value. An empty Value with a timestamp in At is a tombstone, which
+// records a removal.
 type Register struct {
 	Value    string
 	At       crdt.Stamp // 0: never written
@@ -34,31 +37,34 @@ type Register struct {
 	Terms               // set only for a block
 }
 
-// Terms says how long a block lasts, and whom it covers. The zero value is a permanent block of one customer.
+// Terms says how long a block lasts, and whom it covers. The zero value is a permanent block of one
+// customer.
 type Terms struct {
 	Until   crdt.Stamp // when the block ends; 0: never
 	Network bool       // the customer's value is a network, and the block covers all addresses in it
 }
 
-// Ended reports whether the block has expired. An expired block is treated as a tombstone, but its record is not modified, so that merging
-// never depends on a clock.
+// Ended reports whether the block has expired. An expired block is treated as a tombstone, but its
+// record is not modified, so that merging never depends on a clock.
 func (t Terms) Ended(now crdt.Stamp) bool { return t.Until != 0 && t.Until <= now }
 
-// compare orders registers by stamp, and breaks ties by their other fields. A write ranks above the copy of itself that an older node has relayed,
-// which has the same stamp but has lost its Terms.
+// compare orders registers by stamp, and breaks ties by their other fields. A write ranks above the
+// copy of itself that an older node has relayed, which has the same stamp but has lost its Terms.
 func (r Register) compare(o Register) int {
 	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Until, o.Until),
 		cmp.Compare(wire.Bit(r.Network), wire.Bit(o.Network)), cmp.Compare(r.Replaces, o.Replaces))
 }
 
-// Overrules reports whether r wins against a different value o that the writer of r had not seen, which means that the two writes were concurrent.
+// Overrules reports whether r wins against a different value o that the writer of r had not seen,
+// which means that the two writes were concurrent.
 func (r Register) Overrules(o Register) bool {
 	isLegacyCopy := r.At == o.At && o.Value == r.Legacy(r.Value)
 	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value && !isLegacyCopy
 }
 
-// Override is a last-writer-wins register with one customer's capacity and refill rate for one limit. If a field is zero, the plan's value
-// applies. An Override without a capacity and a rate is a tombstone.
+// Override is a last-writer-wins register with one customer's capacity and refill rate for one
+// limit. If a field is zero, the plan's value applies. An Override without a capacity and a rate is
+// a tombstone.
 type Override struct {
 	Limit    string
 	Capacity crdt.Milli
@@ -80,7 +86,8 @@ const (
 // IsSet reports whether o is not a tombstone.
 func (o Override) IsSet() bool { return o.Capacity > 0 || o.Special != 0 || o.Rate != crdt.Rate{} }
 
-// Ended reports whether the override has expired. Like an expired block, it is then treated as a tombstone, but its record is not modified.
+// Ended reports whether the override has expired. Like an expired block, it is then treated as a
+// tombstone, but its record is not modified.
 func (o Override) Ended(now crdt.Stamp) bool { return o.Until != 0 && o.Until <= now }
 
 // AsOf returns the override as it applies at a time: a tombstone, if it has ended by then.
@@ -91,8 +98,8 @@ func (o Override) AsOf(now crdt.Stamp) Override {
 	return o
 }
 
-// replaces reports whether o wins against old in a merge. An older node turns an override with an expiry into a tombstone with the same stamp, so in
-// such a tie the override wins.
+// replaces reports whether o wins against old in a merge. An older node turns an override with an
+// expiry into a tombstone with the same stamp, so in such a tie the override wins.
 func (o Override) replaces(old Override) bool {
 	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Until, old.Until), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
 	if order != 0 {
@@ -101,15 +108,17 @@ func (o Override) replaces(old Override) bool {
 	return o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
 }
 
-// Account holds a customer's plan, block and overrides, each in a last-writer-wins register. Each is merged on its own, so writes to different ones
-// never conflict.
+// Account holds a customer's plan, block and overrides, each in a last-writer-wins register. Each
+// is merged on its own, so writes to different ones never conflict.
 type Account struct {
 	Name        string // a key name and its value, such as org=acme
 	Plan, Block Register
 	Overrides   []Override // sorted by limit; never modified in place, because copies of an Account share the slice
-	// Literal means that the value in Name only looks like a hash: the key was not hashed when the account was created.
+	// Literal means that the value in Name only looks like a hash: the key was not hashed when the
+	// account was created.
 	Literal bool
-	// IsHash means that the value in Name is known to be a hash. Older releases set neither IsHash nor Literal.
+	// IsHash means that the value in Name is known to be a hash. Older releases set neither IsHash
+	// nor Literal.
 	IsHash bool
 }
 
@@ -135,7 +144,8 @@ func (a *Account) Override(limit string) Override {
 	return Override{}
 }
 
-// EndOverrides replaces the overrides that have ended with tombstones. The result is for reading, and must not be merged.
+// EndOverrides replaces the overrides that have ended with tombstones. The result is for reading,
+// and must not be merged.
 func (a *Account) EndOverrides(now crdt.Stamp) {
 	if !slices.ContainsFunc(a.Overrides, func(o Override) bool { return o.Ended(now) }) {
 		return
@@ -199,7 +209,8 @@ func (a *Account) Merge(o *Account) (changed bool) {
 	return changed
 }
 
-// compareNames orders two names of the same customer. A name with the plain value sorts before a name with its hash.
+// compareNames orders two names of the same customer. A name with the plain value sorts before a
+// name with its hash.
 func compareNames(a, b string) int {
 	_, valueA, _ := strings.Cut(a, "=")
 	_, valueB, _ := strings.Cut(b, "=")
@@ -212,7 +223,8 @@ func compareNames(a, b string) int {
 	return -1
 }
 
-// Drop resets the registers for which drop returns true, as if they had never been written. It reports whether it reset any.
+// Drop resets the registers for which drop returns true, as if they had never been written. It
+// reports whether it reset any.
 func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool) {
 	for _, r := range []*Register{&a.Plan, &a.Block} {
 		if r.At != 0 && drop(r.At, r.Value != "") {
@@ -225,8 +237,8 @@ func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool)
 	return changed
 }
 
-// DropTombstones removes the tombstones with stamps no later than the parameter until, and the block and overrides that had expired by then. It
-// reports whether it removed any.
+// DropTombstones removes the tombstones with stamps no later than the parameter until, and the
+// block and overrides that had expired by then. It reports whether it removed any.
 func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	if a.Block.Ended(until) && a.Block.At <= until {
 		a.Block, changed = Register{}, true
@@ -237,7 +249,8 @@ func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	return a.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until }) || changed
 }
 
-// Update is a write to some registers of one customer. A nil field leaves its register unchanged, and an empty value removes it.
+// Update is a write to some registers of one customer. A nil field leaves its register unchanged,
+// and an empty value removes it.
 type Update struct {
 	Key, Value  string
 	Plan, Block *string
@@ -246,8 +259,9 @@ type Update struct {
 	Literal     bool       // see Account.Literal
 }
 
-// Write returns an Account with only the registers that u writes, for the caller to merge into a. Their stamps are later than now and than
-// every stamp in a, so the write wins against everything in a, even if it repeats the current value.
+// Write returns an Account with only the registers that u writes, for the caller to merge into a.
+// Their stamps are later than now and than every stamp in a, so the write wins against everything
+// in a, even if it repeats the current value.
 func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	w, last := Account{Name: a.Name, Literal: a.Literal, IsHash: a.IsHash}, max(now, a.Changed())
 	if u.Plan != nil {
@@ -269,14 +283,16 @@ func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	return w
 }
 
-// Who identifies a customer without revealing its value. It is derived from the key's name and the hash of the value, because limits may
-// store only the hash, as they do for API keys and for values that are too long for a bucket key.
+// Who identifies a customer without revealing its value. It is derived from the key's name and the
+// hash of the value, because limits may store only the hash, as they do for API keys and for values
+// that are too long for a bucket key.
 type Who [16]byte
 
 // Tag returns the short form of w that buckets record; see crdt.Owner.
 func (w Who) Tag() uint64 { return binary.BigEndian.Uint64(w[:]) >> (64 - crdt.OwnerTagBits) }
 
-// WhoIs returns the identity of the customer key=value. A value that looks like a hash is taken to be the hash of the real value.
+// WhoIs returns the identity of the customer key=value. A value that looks like a hash is taken to
+// be the hash of the real value.
 func WhoIs(key, value string) Who {
 	if !isHash(value) {
 		return Hashed(key, value)
@@ -286,14 +302,16 @@ func WhoIs(key, value string) Who {
 	return w.of(key)
 }
 
-// Hashed returns the identity of the customer key=value. Unlike WhoIs, it hashes the value even if it looks like a hash.
+// Hashed returns the identity of the customer key=value. Unlike WhoIs, it hashes the value even if
+// it looks like a hash.
 func Hashed(key, value string) Who {
 	var room [crdt.MaxKey]byte
 	sum := sha256.Sum256(append(room[:0], value...))
 	return Who(sum[:len(Who{})]).of(key)
 }
 
-// HashedName returns an account's name with the hash in the place of its value, unless that is a hash already.
+// HashedName returns an account's name with the hash in the place of its value, unless that is a
+// hash already.
 func HashedName(a *Account) string {
 	key, value, _ := strings.Cut(a.Name, "=")
 	if isHash(value) && !a.Literal {

@@ -5,13 +5,15 @@ import (
 	"slices"
 )
 
-// maxCopies is the maximum length of Copies. A copy replaces the earlier copies that it makes redundant, so more than two are rare. At the
-// maximum, the oldest copy absorbs the second oldest. That loses information only if the customer was erased between those two: both are then
+// maxCopies is the maximum length of Copies. A copy replaces the earlier copies that it makes
+// redundant, so more than two are rare. At the maximum, the oldest copy absorbs the second oldest.
+// That loses information only if the customer was erased between those two: both are then
 // discarded, and the grant moves to the window of the next copy.
 const maxCopies = 8
 
-// Copies holds the versions of one grant that were written at different times, oldest first. Together they count as a single grant. They are
-// stored separately because this node may yet learn that the customer was erased between two of them. It must then discard only the earlier one,
+// Copies holds the versions of one grant that were written at different times, oldest first.
+// Together they count as a single grant. They are stored separately because this node may yet learn
+// that the customer was erased between two of them. It must then discard only the earlier one,
 // which would be impossible after a merge.
 type Copies []Grant
 
@@ -36,13 +38,15 @@ func (c Copies) Add(g *Grant) (_ Copies, changed bool) {
 	return c, true
 }
 
-// absorb merges a later copy into g, and reports whether g changed. g keeps its stamp and owners, so every erasure that covered g still does.
+// absorb merges a later copy into g, and reports whether g changed. g keeps its stamp and owners,
+// so every erasure that covered g still does.
 func (g *Grant) absorb(later Grant) bool {
 	later.At, later.Owners = g.At, g.Owners
 	return g.Merge(&later)
 }
 
-// repeats reports whether the later copy makes the earlier one redundant, regardless of when an erasure happens.
+// repeats reports whether the later copy makes the earlier one redundant, regardless of when an
+// erasure happens.
 func repeats(later, earlier *Grant) bool {
 	merged := *later
 	return slices.Equal(later.Owners, earlier.Owners) && !merged.Merge(earlier)

@@ -15,8 +15,8 @@ var noon = crdt.StampAt(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 
 func text(s string) *string { return &s }
 
-// history returns the states of an account on three replicas with skewed clocks, as they write and merge at random. One replica is an older
-// node, which stores a crdt.Customer.
+// history returns the states of an account on three replicas with skewed clocks, as they write and
+// merge at random. One replica is an older node, which stores a crdt.Customer.
 func history(r *rand.Rand) (states []Account) {
 	replicas, older := [2]Account{{Name: "org=acme"}, {Name: "org=acme"}}, crdt.Customer{Name: "org=acme"}
 	value := func() string { return []string{"", "a", "b"}[r.IntN(3)] }
@@ -77,7 +77,8 @@ func TestAccountsMergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// An account that makes a round trip through the legacy format, on an older node or in a store, must not win against a concurrent write.
+// An account that makes a round trip through the legacy format, on an older node or in a store,
+// must not win against a concurrent write.
 func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
 	for seed := range uint64(300) {
 		for _, a := range history(rand.New(rand.NewPCG(seed, 0))) {
@@ -96,7 +97,8 @@ func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
 	}
 }
 
-// Writes with the same stamp differ only in their values and terms, which random histories rarely produce.
+// Writes with the same stamp differ only in their values and terms, which random histories rarely
+// produce.
 func TestTiesAreBrokenAlikeOnAllNodes(t *testing.T) {
 	var all []Account
 	for _, terms := range []Terms{{}, {Until: 1}, {Until: 2}, {Network: true}, {Until: 1, Network: true}} {
@@ -233,8 +235,8 @@ func FuzzAcceptedRecordsSurviveARoundTrip(f *testing.F) {
 	})
 }
 
-// A named key with the value "Bearer " normalizes to an empty key. If a grant with that key could not be decoded, the other records in its
-// batch would be lost too.
+// A named key with the value "Bearer " normalizes to an empty key. If a grant with that key could
+// not be decoded, the other records in its batch would be lost too.
 func TestAGrantWithAnEmptyKeyIsReadBack(t *testing.T) {
 	records := examples()
 	records[1].(*Grant).Key = ""

@@ -2,25 +2,29 @@ package ledger
 
 import "github.com/openclaw/edge/crdt"
 
-// Older nodes store a crdt.Customer, which has the plan and the block in one register. They store and relay what newer nodes send them, so
-// the conversion has to survive a round trip. Otherwise the older of the two registers would come back with the later stamp, and win against
-// a write that it should lose to.
+// Older nodes store a crdt.Customer, which has the plan and the block in one register. They store
+// and relay what newer nodes send them, so the conversion has to survive a round trip. Otherwise
+// the older of the two registers would come back with the later stamp, and win against a write that
+// it should lose to.
 //
-// For that reason the low 16 bits of a stamp, which order writes within one millisecond, also encode which register was written:
+// For that reason the low 16 bits of a stamp, which order writes within one millisecond, also
+// encode which register was written:
 //
 //	┌───┬─────────────┬───────────────────┬───────────┐
 //	│ 1 │ counter: 7  │ 0: plan, 1: block │ 0000000   │   a register of an Account
 //	└───┴─────────────┴───────────────────┴───────────┘
 //
-// An older node uses the start of a millisecond as its stamp, or one more than the stamp that it replaces, so its stamps never have this
-// form. If the At of a Customer has this form, its Replaces holds the stamp of the other register.
+// An older node uses the start of a millisecond as its stamp, or one more than the stamp that it
+// replaces, so its stamps never have this form. If the At of a Customer has this form, its Replaces
+// holds the stamp of the other register.
 const (
 	stampMark  = 1 << 15
 	stampStep  = 1 << 8
 	stampBlock = 1 << 7
 )
 
-// nextStamp returns the lowest stamp greater than after that has the form of a plan register, or of a block register if block is true.
+// nextStamp returns the lowest stamp greater than after that has the form of a plan register, or of
+// a block register if block is true.
 func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
 	next := (after/stampStep + 1) * stampStep
 	if next&stampMark == 0 {
@@ -34,8 +38,8 @@ func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
 
 func isRegisterStamp(at crdt.Stamp) bool { return at&(stampMark|(stampBlock-1)) == stampMark }
 
-// Legacy returns the note of a block as the legacy format stores it. It returns "" for a block with an expiry, which older nodes would treat
-// as permanent.
+// Legacy returns the note of a block as the legacy format stores it. It returns "" for a block with
+// an expiry, which older nodes would treat as permanent.
 func (t Terms) Legacy(note string) string {
 	if t.Until != 0 {
 		return ""

@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Source is a hash of a limit's name and of where requests carry its key. It stays the same if the key is only renamed, or normalized differently.
-// 0 means that it is unknown.
+// Source is a hash of a limit's name and of where requests carry its key. It stays the same if the
+// key is only renamed, or normalized differently. 0 means that it is unknown.
 type Source uint32
 
 // SourceOf returns the Source of a limit. places is limit.Limit.Places.
@@ -20,8 +20,9 @@ func SourceOf(limit string, places []string) Source {
 	return Source(xxhash.Sum64String(limit))>>1 | 1
 }
 
-// Sources is a set of Source. It is a Bloom filter, so that a tombstone has a fixed size: with 20 members, its false positive rate is 1 in 200.
-// The zero value is an unknown set, which may have any member.
+// Sources is a set of Source. It is a Bloom filter, so that a tombstone has a fixed size: with 20
+// members, its false positive rate is 1 in 200. The zero value is an unknown set, which may have
+// any member.
 type Sources [32]byte
 
 // NoSources is the empty set.

@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// A batch is a format byte, followed by tagged fields in the encoding of protocol buffers. Fields with a zero value are left out. Unknown
-// tags are skipped, so that later versions can add fields and kinds of records.
+// A batch is a format byte, followed by tagged fields in the encoding of protocol buffers. Fields
+// with a zero value are left out. Unknown tags are skipped, so that later versions can add fields
+// and kinds of records.
 //
 //	batch     8  then any number of  1: account  2: grant  3: erasure
 //	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit  5: literal  6: is hash
@@ -22,7 +23,8 @@ import (
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked  10: source
 //	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits  7: sources
 //
-// A release that does not know fields 6 to 9 of an override therefore reads an override with an expiry as removed, rather than as permanent.
+// A release that does not know fields 6 to 9 of an override therefore reads an override with an
+// expiry as removed, rather than as permanent.
 const format = 8
 
 const (
@@ -108,8 +110,8 @@ func appendNumber[T ~uint64 | ~int64 | ~uint32](b []byte, tag protowire.Number, 
 // Packer builds batches. The zero value is ready.
 type Packer struct{ batch, record []byte }
 
-// Add appends a record to the batch and returns true. If the batch would exceed max bytes, Add appends nothing and returns false. The first
-// record of a batch is always accepted, whatever its size.
+// Add appends a record to the batch and returns true. If the batch would exceed max bytes, Add
+// appends nothing and returns false. The first record of a batch is always accepted, whatever its size.
 func (p *Packer) Add(r Record, max int) bool { return p.AddAll([]Record{r}, max) }
 
 // AddAll is Add for records that have to be in the same batch.

@@ -13,20 +13,23 @@ import (
 	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
-// Spreadsheets often have a boolean or an account status in the column "blocked". Any text that is not in these lists blocks the customer
-// and becomes the block's note, so a missing word can lock out a customer in good standing.
+// Spreadsheets often have a boolean or an account status in the column "blocked". Any text that is
+// not in these lists blocks the customer and becomes the block's note, so a missing word can lock
+// out a customer in good standing.
 var (
 	falseWords = wordSet(`no n false f off nope never nein falsch faux non falso onwaar nee nej nei ei nie não nao ne нет ложь falskt falsk usann epätosi fałsz
 		nepravda hamis yanlış hayır 否 いいえ`)
 	goodStanding = wordSet(`ok okay allow allowed good paid normal clear cleared good_standing in_good_standing not_applicable not_set no_block`)
-	// unclearWords are rejected as ambiguous: "active" may mean that the customer is active, or that the block is.
+	// unclearWords are rejected as ambiguous: "active" may mean that the customer is active, or
+	// that the block is.
 	unclearWords = wordSet(`active enabled open current unknown aktiv actif activo attivo ativo actief`)
 	trueWords    = wordSet(`yes y x true t on wahr ja vrai oui verdadero vero waar`)
 
 	notBlocked = regexp.MustCompile(`^(?:(?:is |currently )?(?:not|no|non|never|no longer|isn['’]t|nicht|niet|pas|não)[ _-]*(?:yet |currently )?` +
 		`(?:blocked|banned|suspended|locked|disabled|gesperrt|blockiert|geblokkeerd|bloquée?|bloquead[oa]|bloccat[oa])|` +
 		`un[ -]?(?:blocked|block|banned|suspended|locked)|entsperrt|débloquée?|desbloquead[oa]|sbloccat[oa])`)
-	// commented matches a word followed by a remark, as in "no (paid in May)". It does not match "no payment" or "non-payment", which are notes.
+	// commented matches a word followed by a remark, as in "no (paid in May)". It does not match
+	// "no payment" or "non-payment", which are notes.
 	commented = regexp.MustCompile(`^(\pL+|0)(?: *[,;:(.!]| +\p{Pd})`)
 )
 
@@ -44,7 +47,8 @@ func plainWords(cell string) string {
 	return strings.Trim(strings.Join(strings.Fields(strings.ToLower(cell)), " "), ` .!()[]<>'"=`)
 }
 
-// blockNote interprets a cell of the column "blocked". It returns the note of the block, or "" if the cell lifts the block.
+// blockNote interprets a cell of the column "blocked". It returns the note of the block, or "" if
+// the cell lifts the block.
 func blockNote(cell string) (string, error) {
 	words := plainWords(cell)
 	if falseWords[words] || goodStanding[words] || sheet.IsMissing(words) || sheet.IsDash(words) { // fast path for most rows
@@ -92,8 +96,9 @@ var (
 	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07"}
 )
 
-// endTime converts a cell with a date or a time to RFC 3339 format. A date means the start of that day. A cell without a time zone is read
-// as UTC. zoneAssumed is true if such a cell has a time of day, which is more likely to be meant as local time.
+// endTime converts a cell with a date or a time to RFC 3339 format. A date means the start of that
+// day. A cell without a time zone is read as UTC. zoneAssumed is true if such a cell has a time of
+// day, which is more likely to be meant as local time.
 func endTime(field, cell string) (end string, zoneAssumed bool, err error) {
 	if _, err := time.Parse(time.RFC3339, cell); err == nil {
 		return cell, false, nil

@@ -31,7 +31,8 @@ func refillRate(cell string, delimiter rune) (string, error) {
 	if sheet.IsAmbiguous(strings.TrimSpace(number)) {
 		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", api.Redact(cell))
 	}
-	// The cell is not a rate. Return it unchanged: in lower case, a secret could escape redaction and appear in the caller's error.
+	// The cell is not a rate. Return it unchanged: in lower case, a secret could escape redaction
+	// and appear in the caller's error.
 	if !strings.ContainsAny(cell, "0123456789") {
 		return cell, nil
 	}

@@ -9,13 +9,15 @@ import (
 	"unicode"
 )
 
-// The expiry of an override is written in the same cell as its number: "250000 until 2030-01-31" or "250000 for 7d". Older releases reject
-// such cells, whereas they would ignore a separate column and make the override permanent.
+// The expiry of an override is written in the same cell as its number: "250000 until 2030-01-31" or
+// "250000 for 7d". Older releases reject such cells, whereas they would ignore a separate column
+// and make the override permanent.
 var withExpiry = regexp.MustCompile(`(?i)^(.+?)\pZ+(for|until)\pZ+(.+)$`)
 
 var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|expires_at)$`)
 
-// warnOfExpiryColumns warns about an ignored column that seems to be meant as the expiry of the file's overrides.
+// warnOfExpiryColumns warns about an ignored column that seems to be meant as the expiry of the
+// file's overrides.
 func (h *header) warnOfExpiryColumns() {
 	hasOverrides := slices.ContainsFunc(h.columns, func(c column) bool { return c.role == capacityColumn || c.role == rateColumn })
 	if i := slices.IndexFunc(h.ignored, expiryColumn.MatchString); i >= 0 && hasOverrides {
@@ -55,7 +57,8 @@ func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
 	return number, nil
 }
 
-// skipEnded removes expired overrides from a row with a warning, so that an old export can still be imported.
+// skipEnded removes expired overrides from a row with a warning, so that an old export can still be
+// imported.
 func (h *header) skipEnded(row *Row) {
 	row.Overrides = slices.DeleteFunc(row.Overrides, func(o Override) bool {
 		if o.Until == "" {

@@ -41,7 +41,8 @@ type header struct {
 	ignored []string
 }
 
-// read reports whether cells are the header: they have a customer column, and a column with something to import. See sheet.Open.
+// read reports whether cells are the header: they have a customer column, and a column with
+// something to import. See sheet.Open.
 func (h *header) read(cells []string) (found bool, err error) {
 	h.columns = nil
 	for _, cell := range cells {
@@ -114,7 +115,8 @@ func (h *header) check(cells []string) error {
 	return nil
 }
 
-// match returns the element of names that equals text, ignoring case unless there is an exact match. It returns "" if there is no match, or several.
+// match returns the element of names that equals text, ignoring case unless there is an exact
+// match. It returns "" if there is no match, or several.
 func match(text string, names []string) (found string) {
 	if slices.Contains(names, text) {
 		return text

@@ -1,4 +1,5 @@
-// Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it, and writes them.
+// Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it,
+// and writes them.
 //
 //	plancsv.go    rows
 //	header.go     the meaning of each column
@@ -30,14 +31,16 @@ type Schema struct {
 	Now                 time.Time // overrides and blocks that have expired by this time are skipped
 	Secrets             []string  // names of the hashed keys, whose values must not appear in messages
 
-	// Check, if set, validates a sample of the rows while the file is read. A file that is wrong throughout, or has absurd values, is then
-	// rejected before it uses much memory. The caller still has to validate all rows.
+	// Check, if set, validates a sample of the rows while the file is read. A file that is wrong
+	// throughout, or has absurd values, is then rejected before it uses much memory. The caller
+	// still has to validate all rows.
 	Check func(*Row) error
 
 	Memory *memory.Estimate // is given the need of each row that is kept; may be nil
 }
 
-// Schema.Check is called for the first firstRows rows, then for one in every firstRows rows, and for all rows larger than longRow.
+// Schema.Check is called for the first firstRows rows, then for one in every firstRows rows, and
+// for all rows larger than longRow.
 const (
 	firstRows = 100
 	longRow   = 256 // bytes
@@ -50,7 +53,8 @@ type File struct {
 	Warnings []string // messages about cells that may have been misread
 }
 
-// Row is the change to one customer. A nil field leaves the stored value unchanged, and an empty string removes it.
+// Row is the change to one customer. A nil field leaves the stored value unchanged, and an empty
+// string removes it.
 type Row struct {
 	Line          int // line number in the file, starting at 1
 	Key, Value    string
@@ -61,7 +65,8 @@ type Row struct {
 	literal bool // Value was in quotes
 }
 
-// Override is a customer's own capacity and refill rate for one limit. If both are empty, the override is removed.
+// Override is a customer's own capacity and refill rate for one limit. If both are empty, the
+// override is removed.
 type Override struct {
 	Limit    string
 	Capacity string // plain digits, or unlimited; "": not given
@@ -73,14 +78,16 @@ type Override struct {
 // MaxRows is how many rows with a change a file may have.
 const MaxRows = 2_000_000
 
-// remove is the cell that removes a plan, a block or an override. An empty cell changes nothing, so that a sparse sheet does no harm.
+// remove is the cell that removes a plan, a block or an override. An empty cell changes nothing, so
+// that a sparse sheet does no harm.
 const remove = "-"
 
-// maxOverrides is how many overrides a file may have. Each takes far more memory than the two bytes of its cell.
+// maxOverrides is how many overrides a file may have. Each takes far more memory than the two bytes
+// of its cell.
 const maxOverrides = 4 * MaxRows
 
-// Read parses a file. It stops at the first invalid line, and returns an error with that line's number. While reading, it keeps in memory
-// only the rows that change something.
+// Read parses a file. It stops at the first invalid line, and returns an error with that line's
+// number. While reading, it keeps in memory only the rows that change something.
 func Read(in io.Reader, schema Schema) (_ *File, err error) {
 	h := &header{Schema: schema}
 	h.Reader, err = sheet.Open(in, "customer,plan", h.read)
@@ -99,7 +106,8 @@ func Read(in io.Reader, schema Schema) (_ *File, err error) {
 	return file, nil
 }
 
-// shown returns a redacted form of a cell that may identify a customer, for use in a message. key is "" if the cell's key is unknown.
+// shown returns a redacted form of a cell that may identify a customer, for use in a message. key
+// is "" if the cell's key is unknown.
 func (h *header) shown(key, cell string) string {
 	if slices.ContainsFunc(h.Secrets, func(secret string) bool { return key == "" || strings.EqualFold(key, secret) }) {
 		return "…"
@@ -158,7 +166,8 @@ func (h *header) rows() (rows []Row, _ error) {
 	}
 }
 
-// need estimates the heap for importing a row of a new customer, up to the journal. The sizes are measured.
+// need estimates the heap for importing a row of a new customer, up to the journal. The sizes are
+// measured.
 func (r *Row) need() memory.Need {
 	text, overrides := memory.TextBytes(len(r.Key)+len(r.Value)), int64(len(r.Overrides))
 	if r.Blocked != nil {
@@ -174,8 +183,9 @@ func (r *Row) hasChange() bool {
 
 var seed = maphash.MakeSeed()
 
-// withoutRepeats removes the rows that repeat an earlier one, in place. Two different rows for one customer are an error.
-// This is a separate pass because each lookup is a cache miss in a large file, and the misses overlap only in a short loop.
+// withoutRepeats removes the rows that repeat an earlier one, in place. Two different rows for one
+// customer are an error. This is a separate pass because each lookup is a cache miss in a large
+// file, and the misses overlap only in a short loop.
 func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 	hashes := make([]uint64, len(rows))
 	for i := range rows {
@@ -292,7 +302,8 @@ func (h *header) readUntil(row *Row) error {
 	return err
 }
 
-// customer parses a cell such as org=acme. The key may be omitted if the config has only one key, or has a key named "customer".
+// customer parses a cell such as org=acme. The key may be omitted if the config has only one key,
+// or has a key named "customer".
 func (h *header) customer(cell string) (key, value string, err error) {
 	key, value, hasKey := strings.Cut(cell, "=")
 	if key = match(strings.TrimSpace(key), h.Keys); hasKey && key != "" {

@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
-// Write writes customers as CSV in a form from which Read recovers their plans, blocks and overrides. Values that are not set become empty cells.
+// Write writes customers as CSV in a form from which Read recovers their plans, blocks and
+// overrides. Values that are not set become empty cells.
 func Write(w io.Writer, customers []api.Customer) error {
 	var e Encoder
 	rows := make([][]byte, len(customers))
@@ -97,8 +98,9 @@ func (e *Encoder) Write(w io.Writer, rows iter.Seq[[]byte]) error {
 	return out.Error()
 }
 
-// eachOverrideCell calls visit with the column name and the cell for each number in a customer's overrides. A capacity column is always
-// named LIMIT.capacity, because a limit may have the same name as a key or another column.
+// eachOverrideCell calls visit with the column name and the cell for each number in a customer's
+// overrides. A capacity column is always named LIMIT.capacity, because a limit may have the same
+// name as a key or another column.
 func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 	for _, o := range c.Overrides {
 		until := ""
@@ -116,8 +118,8 @@ func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 	}
 }
 
-// rateCell formats a rate that the API reports in tokens per second. The result always has a unit, so that a spreadsheet does not reformat
-// it as a number.
+// rateCell formats a rate that the API reports in tokens per second. The result always has a unit,
+// so that a spreadsheet does not reformat it as a number.
 func rateCell(perSecond float64) string {
 	number, unit, _ := strings.Cut(exactRate(perSecond), "/")
 	if sheet.IsAmbiguous(number) {

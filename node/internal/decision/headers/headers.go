@@ -1,5 +1,5 @@
-// Package headers encodes a decision as response header fields, for HTTP, Envoy and the embedded middleware. Package api has the names, and
-// the formats of RateLimit-Policy and RateLimit.
+// Package headers encodes a decision as response header fields, for HTTP, Envoy and the embedded
+// middleware. Package api has the names, and the formats of RateLimit-Policy and RateLimit.
 package headers
 
 import (
@@ -56,7 +56,8 @@ func Append(fields []Field, res *decision.Result, opts Options) []Field {
 	return fields
 }
 
-// Adder is a response that accepts header fields without an http.Header, as responses on the fast path do. AddHeader must copy the value.
+// Adder is a response that accepts header fields without an http.Header, as responses on the fast
+// path do. AddHeader must copy the value.
 type Adder interface {
 	AddHeader(name string, value []byte)
 }
@@ -91,8 +92,8 @@ func (l *list) end(name string, text []byte) {
 
 func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
 
-// encode returns the header fields for a result: the policies of all limits, and the state of the tightest limit. The caller must return the list to
-// its pool with lists.Put.
+// encode returns the header fields for a result: the policies of all limits, and the state of the
+// tightest limit. The caller must return the list to its pool with lists.Put.
 func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
@@ -143,16 +144,19 @@ func (l *list) addLegacy(res *decision.Result, tightest *limiter.Ask, opts Optio
 func resetTime(a *limiter.Ask, now time.Time) int64 {
 	full := now.Add(a.FullAfter())
 	if a.Limit.Quota().Window != crdt.NoWindow && a.ResetAfter > a.LockedFor {
-		// A window ends on a whole second. Rounding up would miss it, because the wait was computed a moment before now.
+		// A window ends on a whole second. Rounding up would miss it, because the wait was computed
+		// a moment before now.
 		return full.Round(time.Second).Unix()
 	}
 	return full.Add(time.Second - 1).Unix()
 }
 
-// isHeldUp reports whether an unlimited quota has no room for the key, or an earlier one in its chain cannot be spent for now.
+// isHeldUp reports whether an unlimited quota has no room for the key, or an earlier one in its
+// chain cannot be spent for now.
 func isHeldUp(a *limiter.Ask) bool { return (a.Chain.Unlimited || a.Undecided) && !a.Never() }
 
-// isShown reports whether a limit appears in response headers. Shadow and unlimited limits have no capacity to report, and are hidden. So is a ban, until it denies.
+// isShown reports whether a limit appears in response headers. Shadow and unlimited limits have no
+// capacity to report, and are hidden. So is a ban, until it denies.
 func isShown(a *limiter.Ask) bool {
 	isQuietBan := a.Limit.CountWhen != nil && a.Allowed
 	return !a.Limit.Shadow && !a.Limit.Unlimited && !a.Chain.Unlimited && !isQuietBan
@@ -176,8 +180,9 @@ var policy = limit.NewDerived(func(l *limiter.Limit) string {
 	return string(b)
 })
 
-// appendPolicies appends the value of RateLimit-Policy. For a batch, it lists at most crdt.MaxGroupSize limits, and each only once. If customers in
-// the batch have different plans for the tightest limit, the policy of the tightest ask is shown.
+// appendPolicies appends the value of RateLimit-Policy. For a batch, it lists at most
+// crdt.MaxGroupSize limits, and each only once. If customers in the batch have different plans for
+// the tightest limit, the policy of the tightest ask is shown.
 func appendPolicies(b []byte, res *decision.Result, tightest *limiter.Ask) []byte {
 	asks, seen := res.Asks(), make([]string, 0, 8)
 	for i := range asks {

@@ -17,7 +17,8 @@ const (
 	never     = "never"
 )
 
-// ClientOf returns the address or network among the keys of a lookup, or an invalid one if they have none.
+// ClientOf returns the address or network among the keys of a lookup, or an invalid one if they
+// have none.
 func ClientOf(limits []*limiter.Limit, keys decision.Args) netip.Prefix {
 	for _, l := range limits {
 		if i := key.AddressIndex(l.KeySpec); i >= 0 && keys.Value(l.Keys[i]) != "" {
@@ -37,8 +38,9 @@ func (k *Key) Narrow(client netip.Prefix) {
 	}
 }
 
-// concerns reports whether a lack of tokens in the chain says something about the customer. A conditional limit without capacity is empty for
-// everyone, so it does only if the customer has used it.
+// concerns reports whether a lack of tokens in the chain says something about the customer. A
+// conditional limit without capacity is empty for everyone, so it does only if the customer has
+// used it.
 func (c chain) concerns() bool {
 	if c[0].applies == sometimes {
 		return slices.ContainsFunc(c, func(k *Key) bool { return k.Numbers.Effective() > 0 || k.Bucket.Used > 0 })

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Bans lists the keys that are banned or locked out, according to this node's buckets. It holds at most twice q.Rows of them.
+// Bans lists the keys that are banned or locked out, according to this node's buckets. It holds at
+// most twice q.Rows of them.
 func Bans(n *limiter.Limiter, q denials.Query) api.Bans {
 	limits := n.InForce().All
 	if q.Limit != "" {

@@ -12,7 +12,8 @@ import (
 // chain holds the states of one key in the quotas of a spending chain, in spending order.
 type chain []*Key
 
-// chainsOf returns a chain for each limit that follows no other. It has one element if the limit has no `then`.
+// chainsOf returns a chain for each limit that follows no other. It has one element if the limit
+// has no `then`.
 func chainsOf(keys []Key) (all []chain) {
 	byName, follows := map[string]*Key{}, map[string]bool{}
 	for i := range keys {
@@ -75,7 +76,8 @@ func (c chain) why() string {
 	return fmt.Sprintf("The balance of %s is used up; %s", name, c.relief())
 }
 
-// relief returns a clause that names the first quota of the chain to reset, or says that a top-up is needed if none will.
+// relief returns a clause that names the first quota of the chain to reset, or says that a top-up
+// is needed if none will.
 func (c chain) relief() string {
 	renewed := slices.DeleteFunc(slices.Clone(c), func(k *Key) bool { return k.Numbers.Window == crdt.Lifetime || k.Numbers.Base() == 0 })
 	if len(renewed) == 0 {

@@ -1,5 +1,5 @@
-// Package view is the read model. It computes the state of a key and the settings of a limit. Every response, command and page only formats what this
-// package returns.
+// Package view is the read model. It computes the state of a key and the settings of a limit. Every
+// response, command and page only formats what this package returns.
 //
 //	view.go    the state of one key in one limit
 //	why.go     the reasons for a customer's denials, in words
@@ -8,7 +8,8 @@
 //	bans.go    the keys that are banned or locked out
 //	limits.go  the settings of limits, and the rankings of their keys
 //
-// The figures come from limit.Balance, on which the metrics are also built, and the next decision from limiter.Limiter.Predict.
+// The figures come from limit.Balance, on which the metrics are also built, and the next decision
+// from limiter.Limiter.Predict.
 package view
 
 import (
@@ -31,7 +32,8 @@ type Key struct {
 	now     time.Time // the time of the read; set only if an override will expire
 }
 
-// Of returns the state of a key, given its bucket in the current window, which the caller has just read.
+// Of returns the state of a key, given its bucket in the current window, which the caller has just
+// read.
 func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
 	k := Key{Bucket: *b, Numbers: b.Limit, Reserved: reserved(s, b, key), Next: s.Limiter.Predict(b, key)}
 	if b.Limit.Expires() {
@@ -40,8 +42,8 @@ func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
 	return k
 }
 
-// Block makes k.Next a denial because of a block. It is for a blocked address that shares its bucket with other addresses, so that the bucket's key does
-// not reveal the block.
+// Block makes k.Next a denial because of a block. It is for a blocked address that shares its
+// bucket with other addresses, so that the bucket's key does not reveal the block.
 func (k *Key) Block() {
 	was := &k.Next
 	k.Next = limiter.Ask{Key: was.Key, Decision: limiter.Decision{

@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Why explains why requests of these customers are denied, or returns "" if all limits allow the next one. It has a sentence for each block,
-// and for each limit that concerns them and denies. The first is the reason that a request to all limits would get. A chain counts as one limit.
+// Why explains why requests of these customers are denied, or returns "" if all limits allow the
+// next one. It has a sentence for each block, and for each limit that concerns them and denies. The
+// first is the reason that a request to all limits would get. A chain counts as one limit.
 func Why(customers []api.Customer, keys []Key) string {
 	sentences := blocks(customers)
 	namesBlock := len(sentences) > 0
@@ -55,8 +56,8 @@ func blocks(customers []api.Customer) (sentences []string) {
 	return sentences
 }
 
-// isPartlyBlocked reports whether the blocked network in c.BlockedBy is only a part of the customer's network. That can happen after an edit of the
-// key's prefix length.
+// isPartlyBlocked reports whether the blocked network in c.BlockedBy is only a part of the
+// customer's network. That can happen after an edit of the key's prefix length.
 func isPartlyBlocked(c *api.Customer) bool {
 	_, block, _ := strings.Cut(c.BlockedBy, "=")
 	_, client, _ := strings.Cut(c.Customer, "=")
@@ -118,7 +119,8 @@ func (k *Key) why() string {
 	return fmt.Sprintf("The rate limit %s is exceeded; %s", name, k.relief())
 }
 
-// scope returns a note that the limit is global or conditional. It returns "" if the limit applies to all requests of one customer.
+// scope returns a note that the limit is global or conditional. It returns "" if the limit applies
+// to all requests of one customer.
 func (k *Key) scope() (text string) {
 	if len(k.Numbers.Keys) == 0 {
 		text += " (shared by all customers)"
@@ -166,7 +168,8 @@ func instant(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UT
 
 func amount(m crdt.Milli) string { return strconv.FormatInt((m + crdt.Token/2).Whole(), 10) }
 
-// span formats a duration, rounded up to whole seconds and without trailing zero units: 30m instead of 30m0s.
+// span formats a duration, rounded up to whole seconds and without trailing zero units: 30m instead
+// of 30m0s.
 func span(d time.Duration) string {
 	text := (d + time.Second - 1).Truncate(time.Second).String()
 	if strings.HasSuffix(text, "m0s") {

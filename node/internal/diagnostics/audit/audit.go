@@ -1,7 +1,8 @@
 // Package audit logs who has changed or exported customer data, in one format for all front ends.
 //
-// A front end describes the sender of a request as a [Caller], and the code that carries out an operation passes an [Event] to
-// [Caller.Record]. Events that applications cause with every request are sampled: see log.go.
+// A front end describes the sender of a request as a [Caller], and the code that carries out an
+// operation passes an [Event] to [Caller.Record]. Events that applications cause with every request
+// are sampled: see log.go.
 package audit
 
 import (
@@ -99,7 +100,8 @@ func appendTexts(args []any, pairs ...string) []any {
 // maxActor is the length at which an actor is cut off, in bytes.
 const maxActor = 128
 
-// printable returns a bounded copy of an actor, with a question mark for each byte or character that is not printable text.
+// printable returns a bounded copy of an actor, with a question mark for each byte or character
+// that is not printable text.
 func printable(actor string) string {
 	var b strings.Builder
 	for _, r := range strings.TrimSpace(actor) {

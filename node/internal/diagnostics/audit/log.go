@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Each source of routine events may log linesPerPeriod lines per period. Further events are only counted, and the counts are logged every
-// reportEvery.
+// Each source of routine events may log linesPerPeriod lines per period. Further events are only
+// counted, and the counts are logged every reportEvery.
 const (
 	linesPerPeriod = 10
 	period         = time.Minute
@@ -17,8 +17,8 @@ const (
 	maxActors      = 20 // maximum sources with an actor per period; further actors share the allowance of events without an actor
 )
 
-// source identifies the events that share one allowance of log lines. It includes the credential and the actor, so that a busy application does not
-// crowd out the actions of a person.
+// source identifies the events that share one allowance of log lines. It includes the credential
+// and the actor, so that a busy application does not crowd out the actions of a person.
 type source struct {
 	action                   Action
 	limit, credential, actor string
@@ -42,7 +42,8 @@ type Log struct {
 // New returns a Log that writes to out.
 func New(out *slog.Logger) *Log { return &Log{out: out, sources: map[source]*tally{}} }
 
-// Run periodically logs how many lines were omitted, until ctx ends. It logs a final report before it returns.
+// Run periodically logs how many lines were omitted, until ctx ends. It logs a final report before
+// it returns.
 func (l *Log) Run(ctx context.Context) {
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()

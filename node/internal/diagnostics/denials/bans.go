@@ -36,7 +36,8 @@ type startedBan struct {
 // Logs reports whether log_denials is on.
 func (t *Table) Logs() bool { return t.logs.Load() }
 
-// Keep returns a copy of c that stays valid after its request has been decided. It drops the request if nothing is logged.
+// Keep returns a copy of c that stays valid after its request has been decided. It drops the
+// request if nothing is logged.
 func (t *Table) Keep(c Cause) Cause {
 	if c.Request.attributes != nil && t.Logs() {
 		c.kept = new(fieldsOf(c.Request))
@@ -57,7 +58,8 @@ func (t *Table) RecordBan(l *limit.Limit, key string, c Cause) {
 	}
 }
 
-// writeBans logs up to linesPerSecond of the queued bans, and the number of those that will get no line.
+// writeBans logs up to linesPerSecond of the queued bans, and the number of those that will get no
+// line.
 func (s *Service) writeBans(stopping bool) {
 	t := s.cfg.Table
 	for range min(len(t.bans), linesPerSecond) {

@@ -23,8 +23,8 @@ type logged struct {
 // SetLogging turns the log lines on or off.
 func (s *Service) SetLogging(on bool) { s.cfg.Table.logs.Store(on) }
 
-// Run writes the log lines, removes expired rows and follows the members, once a second, until ctx ends. Logging happens here and not on the request path, because writing
-// a log can block.
+// Run writes the log lines, removes expired rows and follows the members, once a second, until ctx
+// ends. Logging happens here and not on the request path, because writing a log can block.
 func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -52,7 +52,8 @@ type line struct {
 	news uint64
 }
 
-// sweep removes expired rows, and returns the log lines that are due. If the node is stopping, every row with new denials is due.
+// sweep removes expired rows, and returns the log lines that are due. If the node is stopping,
+// every row with new denials is due.
 func (s *Service) sweep(now time.Time, stopping bool) (due []line) {
 	for r := range s.cfg.Table.rows() {
 		if s.hasEnded(r) {
@@ -68,7 +69,8 @@ func (s *Service) sweep(now time.Time, stopping bool) (due []line) {
 	return due
 }
 
-// write logs the rows with the most new denials, up to linesPerSecond, and one summary line for the rest.
+// write logs the rows with the most new denials, up to linesPerSecond, and one summary line for the
+// rest.
 func (s *Service) write(due []line, dropped uint64) {
 	slices.SortFunc(due, func(a, b line) int { return cmp.Compare(b.news, a.news) })
 	shown := min(len(due), linesPerSecond)

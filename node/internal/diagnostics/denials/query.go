@@ -26,7 +26,8 @@ type filter struct {
 	readings map[string][]reading // cached interpretations of Query.Key, indexed by a limit's key setting
 }
 
-// reading is one interpretation of Query.Key: a value to compare with one part of a row's key, or with the whole key if part is negative.
+// reading is one interpretation of Query.Key: a value to compare with one part of a row's key, or
+// with the whole key if part is negative.
 type reading struct {
 	part  int
 	value string
@@ -40,7 +41,8 @@ func (f *filter) matches(r *row) bool {
 	return f.matchesKey(r.of, r.key)
 }
 
-// KeyFilter returns a function that reports whether a limit's key matches text, which is read like Query.Key.
+// KeyFilter returns a function that reports whether a limit's key matches text, which is read like
+// Query.Key.
 func KeyFilter(text string) func(l *limit.Limit, shown string) bool {
 	f := filter{Query: Query{Key: text}, readings: map[string][]reading{}}
 	return f.matchesKey
@@ -62,7 +64,8 @@ func (f *filter) matchesKey(l *limit.Limit, shown string) bool {
 	})
 }
 
-// isInNetwork reports whether part, a part of a key, is an address or a prefix whose address lies in network, which is in CIDR notation.
+// isInNetwork reports whether part, a part of a key, is an address or a prefix whose address lies
+// in network, which is in CIDR notation.
 func isInNetwork(part, network string) bool {
 	if !strings.Contains(network, "/") {
 		return false

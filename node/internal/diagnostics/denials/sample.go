@@ -15,7 +15,8 @@ const (
 	sampleEveryMS = 1000
 )
 
-// Request is the HTTP request that was denied. The zero value stands for a caller that has not described it.
+// Request is the HTTP request that was denied. The zero value stands for a caller that has not
+// described it.
 type Request struct {
 	attributes match.Attributes
 	client     Client
@@ -28,7 +29,8 @@ func RequestOf(attributes match.Attributes, client Client) Request {
 
 // Client supplies the address of a request's client.
 type Client interface {
-	// ClientAddress returns the address, or "" if it is unknown. The string only has to stay valid during the request.
+	// ClientAddress returns the address, or "" if it is unknown. The string only has to stay valid
+	// during the request.
 	ClientAddress() string
 }
 
@@ -78,7 +80,8 @@ func fieldsOf(r Request) fields {
 	return f
 }
 
-// pathOf removes the parts of a request target that can hold credentials: the query, parameters, and the authority of an absolute URL.
+// pathOf removes the parts of a request target that can hold credentials: the query, parameters,
+// and the authority of an absolute URL.
 func pathOf(target string) string {
 	if end := strings.IndexAny(target, "?#;"); end >= 0 {
 		target = target[:end]
@@ -106,7 +109,8 @@ func (f *fields) read() *api.DeniedRequest {
 	return &api.DeniedRequest{Method: f.method.String(), Host: f.host.String(), Path: redactPath(f.path.String()), IP: f.ip.String()}
 }
 
-// redactPath shortens the path segments that look like secret keys. A long segment is kept if it has neither a digit nor the prefix sk- or sk_.
+// redactPath shortens the path segments that look like secret keys. A long segment is kept if it
+// has neither a digit nor the prefix sk- or sk_.
 func redactPath(path string) string {
 	segments := strings.Split(path, "/")
 	for i, segment := range segments {

@@ -83,7 +83,8 @@ func later(a, b *time.Time) *time.Time {
 	return a
 }
 
-// followMembers notices members that have left. It returns for how long this node has run without that happening.
+// followMembers notices members that have left. It returns for how long this node has run without
+// that happening.
 func (s *Service) followMembers() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,15 +98,16 @@ func (s *Service) followMembers() time.Duration {
 	return time.Since(s.began)
 }
 
-// recordsSince returns the time from which this node knows of no lost denial, rounded up to a second. It counts back from now, because the time of
-// day may have been corrected since the start.
+// recordsSince returns the time from which this node knows of no lost denial, rounded up to a
+// second. It counts back from now, because the time of day may have been corrected since the start.
 func (s *Service) recordsSince() time.Time {
 	now := s.cfg.Now().UnixMilli()
 	from := max(now-min(s.followMembers(), idleFor).Milliseconds(), min(now, s.cfg.Table.lostMS.Load()+1))
 	return time.Unix((from+999)/1000, 0).UTC()
 }
 
-// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version without that call.
+// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version
+// without that call.
 func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
 	if !peerapi.Supports(m, peerapi.DenialsSince, peerapi.AssumeOlder) || !s.cfg.Reaches(m.Node) {
 		return nil
@@ -122,7 +124,8 @@ func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denial
 	return &theirs
 }
 
-// Answer handles a peer's call of peerapi.MethodDenials. It returns this node's rows that match the encoded Query.
+// Answer handles a peer's call of peerapi.MethodDenials. It returns this node's rows that match the
+// encoded Query.
 func (s *Service) Answer(request []byte) ([]byte, error) {
 	var q Query
 	if err := msgpack.Unmarshal(request, &q); err != nil {
@@ -153,13 +156,15 @@ func (s *Service) local(q Query) api.Denials {
 	return out
 }
 
-// hasEnded reports whether a row has expired: it has been idle for idleFor, or its customer was erased after the row was created.
+// hasEnded reports whether a row has expired: it has been idle for idleFor, or its customer was
+// erased after the row was created.
 func (s *Service) hasEnded(r *row) bool {
 	isIdle := s.cfg.Table.nowMS.Load()-r.lastMS.Load() > idleFor.Milliseconds()
 	return isIdle || r.key != "" && r.of.Erasure(r.key).At.Time().UnixMilli() >= r.firstMS
 }
 
-// addUp merges the rows with the same rowID that come from different nodes. The most recent row supplies the cost and the sample.
+// addUp merges the rows with the same rowID that come from different nodes. The most recent row
+// supplies the cost and the sample.
 func addUp(rows []api.Denial) []api.Denial {
 	slices.SortFunc(rows, func(a, b api.Denial) int { return b.LastAt.Compare(a.LastAt) })
 	sums, at := []api.Denial{}, map[rowID]int{}

@@ -1,5 +1,5 @@
-// Package denials records who is denied. Each node counts the denials that it has sent in a bounded table, and adds up the tables of all
-// members on request.
+// Package denials records who is denied. Each node counts the denials that it has sent in a bounded
+// table, and adds up the tables of all members on request.
 //
 //	table.go    counting, without a lock or an allocation for a known row
 //	sample.go   the request that a row shows
@@ -39,7 +39,8 @@ type Denial struct {
 	Cost   int64
 }
 
-// Table counts the denials of one node, in a hash table of at most maxRows rows. It is safe for concurrent use.
+// Table counts the denials of one node, in a hash table of at most maxRows rows. It is safe for
+// concurrent use.
 type Table struct {
 	seed    maphash.Seed
 	nowMS   atomic.Int64 // see SetTime
@@ -56,7 +57,8 @@ type Table struct {
 	totals map[series]*atomic.Uint64
 }
 
-// rowID identifies a row. It includes shadow, so that counting restarts when a limit leaves shadow mode.
+// rowID identifies a row. It includes shadow, so that counting restarts when a limit leaves shadow
+// mode.
 type rowID struct {
 	limit, key string
 	reason     api.Reason
@@ -89,7 +91,8 @@ func NewTable(now time.Time) *Table {
 	return t
 }
 
-// SetTime sets the timestamp for subsequent denials. Record does not read the clock, because that would cost as much as the decision itself.
+// SetTime sets the timestamp for subsequent denials. Record does not read the clock, because that
+// would cost as much as the decision itself.
 func (t *Table) SetTime(now time.Time) { t.nowMS.Store(now.UnixMilli()) }
 
 // Record counts a denial. It copies the key and the request.
@@ -152,7 +155,8 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	return r
 }
 
-// weakRow returns the row with the lowest count in a random sample, so that a flood of new keys mostly evicts other new keys. Caller holds mu.
+// weakRow returns the row with the lowest count in a random sample, so that a flood of new keys
+// mostly evicts other new keys. Caller holds mu.
 func (t *Table) weakRow() (weakest *row) {
 	for range candidates {
 		r := t.all[rand.IntN(len(t.all))]

@@ -10,7 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Cause is a kind of data and the reason for which it is discarded. Both are labels of openclaw_data_dropped_total.
+// Cause is a kind of data and the reason for which it is discarded. Both are labels of
+// openclaw_data_dropped_total.
 type Cause struct{ Kind, Reason string }
 
 // The causes. alerts/RUNBOOK.md explains each.
@@ -71,7 +72,8 @@ func New(log *slog.Logger) *Recorder {
 // Total returns how many items have been recorded.
 func (r *Recorder) Total() uint64 { return r.total.Load() }
 
-// Record counts one item. attrs describe it in the log, and must not name a customer, who may be erased later.
+// Record counts one item. attrs describe it in the log, and must not name a customer, who may be
+// erased later.
 func (r *Recorder) Record(c Cause, attrs ...any) {
 	if r == nil {
 		return

@@ -5,8 +5,9 @@ import "time"
 // maxUsageLines bounds the lines that LogUsage writes in each period of length logEvery.
 const maxUsageLines = 1000
 
-// LogUsage logs usage that a node could not count. Unlike Record, it writes a line for each item, because an operator may have to bill them all.
-// attrs must not name a customer. LogUsage is a function, because a method of Recorder would become part of the public API.
+// LogUsage logs usage that a node could not count. Unlike Record, it writes a line for each item,
+// because an operator may have to bill them all. attrs must not name a customer. LogUsage is a
+// function, because a method of Recorder would become part of the public API.
 func LogUsage(r *Recorder, message string, attrs ...any) {
 	if r == nil {
 		return

@@ -32,7 +32,8 @@ type finding struct {
 	isLogged bool          // the part in which it arises has logged the event
 }
 
-// String returns the problem and the action on one line. A command comes last, so that an operator can copy it.
+// String returns the problem and the action on one line. A command comes last, so that an operator
+// can copy it.
 func (f *finding) String() string {
 	if f.action == "" {
 		return f.problem
@@ -119,8 +120,9 @@ func list(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// recoverMissing is the action for nodes that do not respond. No node can tell a partition from a crash, and the two need opposite steps.
-// Pasting the command does no harm: it names nodes only where it is refused for lack of a majority, and the refusal says what would be lost.
+// recoverMissing is the action for nodes that do not respond. No node can tell a partition from a
+// crash, and the two need opposite steps. Pasting the command does no harm: it names nodes only
+// where it is refused for lack of a majority, and the refusal says what would be lost.
 func (s *State) recoverMissing(nodes []string) string {
 	command := "openclaw-edge forget NAME"
 	if !s.Majority {
@@ -130,7 +132,8 @@ func (s *State) recoverMissing(nodes []string) string {
 		"if they are down, start them with their disks; removing a node loses the data that only it has; only if they are permanently gone, run: " + command
 }
 
-// checkAddresses returns the start of an action if an address may be wrong, as when one of the nodes has never responded. Otherwise it returns "".
+// checkAddresses returns the start of an action if an address may be wrong, as when one of the
+// nodes has never responded. Otherwise it returns "".
 func (s *State) checkAddresses(nodes []string) string {
 	if action := LoopbackGossip(s.Gossip, s.Join); action != "" {
 		return action + "; "

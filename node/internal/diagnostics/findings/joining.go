@@ -27,7 +27,8 @@ const (
 	causeOwnAddress   = "own_address"
 )
 
-// checkJoins reports the nodes that cannot join this one, or that it cannot join. Neither finding has an alert, because a healthy rollout may cause them.
+// checkJoins reports the nodes that cannot join this one, or that it cannot join. Neither finding
+// has an alert, because a healthy rollout may cause them.
 func (d *diagnosis) checkJoins() {
 	blocked := finding{id: "cannot_join", severity: warning, after: joinPatience}
 	absent := finding{id: "not_joined", severity: warning, after: joinPatience + settling, isLogged: true}
@@ -79,7 +80,8 @@ func (s *State) relevantObstacles() (groups [][]gossip.Obstacle) {
 	return groups
 }
 
-// isRepeated reports whether another obstacle says the same more exactly: with the port, or at the address in the join list.
+// isRepeated reports whether another obstacle says the same more exactly: with the port, or at the
+// address in the join list.
 func (s *State) isRepeated(o gossip.Obstacle) bool {
 	return slices.ContainsFunc(s.Obstacles, func(other gossip.Obstacle) bool {
 		host, _, _ := net.SplitHostPort(other.Addr)

@@ -24,7 +24,8 @@ var linkFindings = []struct {
 	}},
 }
 
-// brokenLinks returns the broken links whose ends are both running. Those that gossip loses to a non-voter are left out, as it may just be gone.
+// brokenLinks returns the broken links whose ends are both running. Those that gossip loses to a
+// non-voter are left out, as it may just be gone.
 func (s *State) brokenLinks() []Link {
 	return slices.DeleteFunc(slices.Clone(s.Broken), func(l Link) bool {
 		from, to := s.member(l.From), s.member(l.To)
@@ -55,7 +56,8 @@ func (s *State) checkLinks(faults ...Fault) (found []finding) {
 	return found
 }
 
-// fullyLinked removes nodes until no broken link is left between the rest. The one with the most broken links goes first.
+// fullyLinked removes nodes until no broken link is left between the rest. The one with the most
+// broken links goes first.
 func (s *State) fullyLinked(nodes []string) []string {
 	broken := s.brokenLinks()
 	for {

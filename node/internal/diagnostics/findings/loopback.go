@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// LoopbackGossip returns what to do if a node gossips at a loopback address, but is to join another machine. Otherwise it returns "".
+// LoopbackGossip returns what to do if a node gossips at a loopback address, but is to join another
+// machine. Otherwise it returns "".
 func LoopbackGossip(address string, join []string) string {
 	remote := slices.IndexFunc(join, func(peer string) bool { return !isLoopback(peer) })
 	if remote < 0 || !isLoopback(address) {

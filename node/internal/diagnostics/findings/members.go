@@ -14,7 +14,8 @@ const (
 
 	maxLag  = 5 * time.Second
 	maxSkew = 500 * time.Millisecond
-	// settling covers a few rounds of gossip, an election, and the moment in which a node that has just started catches up.
+	// settling covers a few rounds of gossip, an election, and the moment in which a node that has
+	// just started catches up.
 	settling = 3 * time.Second
 )
 
@@ -51,7 +52,8 @@ func (d *diagnosis) checkMembers() {
 	d.checkRevisions()
 }
 
-// checkMissing reports the members that no node of this majority reaches. Those that never vote may come and go.
+// checkMissing reports the members that no node of this majority reaches. Those that never vote may
+// come and go.
 func (d *diagnosis) checkMissing() {
 	isMissing := func(m *Member) bool { return !m.isAlive() && !m.Linked && !m.Stopped && !m.NeverVotes }
 	hasOtherKey := func(m *Member) bool { return slices.Contains(d.OtherKey, m.Node) }

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// minMemoryPercent is the share of the largest member's memory that the others need. A full node's data peaks at about that share of its memory.
+// minMemoryPercent is the share of the largest member's memory that the others need. A full node's
+// data peaks at about that share of its memory.
 const minMemoryPercent = 75
 
 // Memory is what a member has announced about its memory.
@@ -14,8 +15,8 @@ type Memory struct {
 	HasMax bool  // it has --max-memory
 }
 
-// checkMemoryDiffers reports the members that cannot hold what the largest one admits. If no member has --max-memory, none stops a flood, so equal sizes
-// would not help.
+// checkMemoryDiffers reports the members that cannot hold what the largest one admits. If no member
+// has --max-memory, none stops a flood, so equal sizes would not help.
 func (d *diagnosis) checkMemoryDiffers() {
 	isKnown := func(m *Member) bool { return m.isAlive() && m.Memory.MiB > 0 }
 	if !slices.ContainsFunc(d.Members, func(m Member) bool { return isKnown(&m) && m.Memory.HasMax }) {

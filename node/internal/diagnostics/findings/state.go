@@ -1,5 +1,6 @@
-// Package findings turns a node's state into what is wrong, where, and what to do. /readyz, the command members, the status page and the log print
-// its words, and have none of their own. It does no I/O, and takes the time as a value.
+// Package findings turns a node's state into what is wrong, where, and what to do. /readyz, the
+// command members, the status page and the log print its words, and have none of their own. It does
+// no I/O, and takes the time as a value.
 //
 //	state.go     the facts that a diagnosis needs
 //	diagnose.go  the list of findings, and the words that they share
@@ -28,7 +29,8 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/expiry"
 )
 
-// State is what a node knows about itself and its cluster. It has no text of an error, because the read token is enough to get the findings.
+// State is what a node knows about itself and its cluster. It has no text of an error, because the
+// read token is enough to get the findings.
 type State struct {
 	Node     string
 	WaitsFor lifecycle.Reason
@@ -117,7 +119,8 @@ type Outage struct {
 	IsDelayed bool     // nothing is known to be missing, so the cause may be a broken TCP link
 }
 
-// member returns the member with a name. One that is not in the list, such as this node before it has joined, has nothing else.
+// member returns the member with a name. One that is not in the list, such as this node before it
+// has joined, has nothing else.
 func (s *State) member(node string) *Member {
 	if i, ok := slices.BinarySearchFunc(s.Members, node, func(m Member, node string) int { return strings.Compare(m.Node, node) }); ok {
 		return &s.Members[i]

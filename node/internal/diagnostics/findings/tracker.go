@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
-// Tracker knows how long each finding has lasted, and logs findings when they appear, change and end. It is safe for concurrent use.
+// Tracker knows how long each finding has lasted, and logs findings when they appear, change and
+// end. It is safe for concurrent use.
 type Tracker struct {
 	log *slog.Logger
 
@@ -48,8 +49,8 @@ func (t *Tracker) Update(now time.Time, s *State) {
 	}
 }
 
-// record returns the findings to log: those that have lasted and are new or have changed, and the logged ones that have ended.
-// None ends unless the list is complete.
+// record returns the findings to log: those that have lasted and are new or have changed, and the
+// logged ones that have ended. None ends unless the list is complete.
 func (t *Tracker) record(now time.Time, found []finding, isComplete bool) (begun, ended []finding) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +79,8 @@ func (t *Tracker) record(now time.Time, found []finding, isComplete bool) (begun
 	return begun, ended
 }
 
-// Findings diagnoses a state, and returns the findings that have lasted long enough. The result is not nil.
+// Findings diagnoses a state, and returns the findings that have lasted long enough. The result is
+// not nil.
 func (t *Tracker) Findings(now time.Time, s *State) []api.Finding {
 	found := diagnose(s)
 	t.mu.Lock()

@@ -7,9 +7,10 @@ import (
 
 const repairFirst = "repair that before you stop another voter"
 
-// Voters counts the voters that do not work or are lacking, and how many more may fail, whichever they are, before the majority is lost. Of two voters with a
-// broken link, only one counts. spare is negative if the majority is lost already. ok is false on a node that never votes, because the voters do not
-// tell it about their logs.
+// Voters counts the voters that do not work or are lacking, and how many more may fail, whichever
+// they are, before the majority is lost. Of two voters with a broken link, only one counts. spare
+// is negative if the majority is lost already. ok is false on a node that never votes, because the
+// voters do not tell it about their logs.
 func Voters(s *State) (impaired, spare int, ok bool) {
 	isVoter := func(m *Member) bool { return m.Voter || m.InLog }
 	working := s.fullyLinked(s.where(func(m *Member) bool { return isVoter(m) && m.Linked && m.Disk != "failing" && !m.NoLog }))
@@ -113,8 +114,8 @@ func (s *State) outage() finding {
 	return f
 }
 
-// UnreachableRegions reports for each region with voters whether they are all gone, and at least one without a clean stop. A voter that is reached
-// through another node is not gone.
+// UnreachableRegions reports for each region with voters whether they are all gone, and at least
+// one without a clean stop. A voter that is reached through another node is not gone.
 func UnreachableRegions(s *State) map[string]bool {
 	unreachable, reached := map[string]bool{}, map[string]bool{}
 	for i := range s.Members {

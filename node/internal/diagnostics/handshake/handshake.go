@@ -1,4 +1,5 @@
-// Package handshake tells callers that fail at TLS from port scans, health checks and the project's own commands. It is the same for all ports.
+// Package handshake tells callers that fail at TLS from port scans, health checks and the project's
+// own commands. It is the same for all ports.
 package handshake
 
 import (
@@ -13,7 +14,8 @@ import (
 	"sync/atomic"
 )
 
-// Command is how the commands in cmd/openclaw-edge/ctl identify themselves: as an ALPN protocol, and as the User-Agent. They print their own errors.
+// Command is how the commands in cmd/openclaw-edge/ctl identify themselves: as an ALPN protocol,
+// and as the User-Agent. They print their own errors.
 const Command = "openclaw-edge-cli"
 
 // Cause is why callers fail. It continues the word "because".
@@ -45,7 +47,8 @@ type Port interface {
 	ReportTo(Report)
 }
 
-// Trace is what one connection has revealed about its caller. Only Used and Closed may be called during its handshake.
+// Trace is what one connection has revealed about its caller. Only Used and Closed may be called
+// during its handshake.
 type Trace struct {
 	conn   net.Conn
 	report Report // nil without TLS
@@ -115,7 +118,8 @@ func (t *Trace) Used() {
 	}
 }
 
-// Closed notes the end of an HTTP connection. Some callers, such as curl, check the name only after a successful handshake.
+// Closed notes the end of an HTTP connection. Some callers, such as curl, check the name only after
+// a successful handshake.
 func (t *Trace) Closed() {
 	if err := t.nameError.Load(); err != nil {
 		t.fail(wrongName, *err)
@@ -128,7 +132,8 @@ func (t *Trace) fail(cause Cause, err error) {
 	}
 }
 
-// causeOf returns "" unless the error is that of a caller. Package tls has no types for most of its errors.
+// causeOf returns "" unless the error is that of a caller. Package tls has no types for most of its
+// errors.
 func (t *Trace) causeOf(err error) Cause {
 	text := err.Error()
 	_, isUnverified := errors.AsType[*tls.CertificateVerificationError](err)

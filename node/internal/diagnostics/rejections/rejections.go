@@ -1,4 +1,5 @@
-// Package rejections notices that callers keep failing because their configuration does not match the node's. Only failing requests call it.
+// Package rejections notices that callers keep failing because their configuration does not match
+// the node's. Only failing requests call it.
 package rejections
 
 import (
@@ -7,8 +8,9 @@ import (
 	"sync"
 )
 
-// A cause is reported if the window has enough rejections, spread over minSeconds. Enough is one in every oneIn decisions, but at least minCount
-// and at most maxCount, so that a busy limit does not hide a broken one.
+// A cause is reported if the window has enough rejections, spread over minSeconds. Enough is one in
+// every oneIn decisions, but at least minCount and at most maxCount, so that a busy limit does not
+// hide a broken one.
 const (
 	window     = 60 // seconds
 	minSeconds = 8
@@ -17,7 +19,8 @@ const (
 	maxCount   = 300
 )
 
-// exampleLasts is for how many seconds a TLS caller remains the example after its last failure. A finding is logged whenever its words change.
+// exampleLasts is for how many seconds a TLS caller remains the example after its last failure. A
+// finding is logged whenever its words change.
 const exampleLasts = 15
 
 // limitName keeps other text of callers out of the findings.
@@ -98,7 +101,8 @@ func (m *Monitor) FailedTLS(caller TLSCaller) {
 	}
 }
 
-// Tick ends a second. The function decided returns the node's total of decisions, and is called only while the window has a rejection.
+// Tick ends a second. The function decided returns the node's total of decisions, and is called
+// only while the window has a rejection.
 func (m *Monitor) Tick(decided func() uint64) {
 	var total uint64
 	if !m.isEmpty() {

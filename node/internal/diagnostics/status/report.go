@@ -17,7 +17,8 @@ type Report struct {
 	Missing  []Missing `json:"missing"`
 }
 
-// Finding is a problem that one or more members report in the same words. Its age is the greatest of theirs.
+// Finding is a problem that one or more members report in the same words. Its age is the greatest
+// of theirs.
 type Finding struct {
 	api.Finding
 	ReportedBy []string `json:"reported_by"`

@@ -34,7 +34,8 @@ type Service struct {
 	askedAt time.Time
 }
 
-// response is what a member has said. Its JSON is the response to peerapi.MethodFindings, whose request is empty.
+// response is what a member has said. Its JSON is the response to peerapi.MethodFindings, whose
+// request is empty.
 type response struct {
 	Findings []api.Finding `json:"findings"`
 
@@ -60,7 +61,8 @@ func (s *Service) Report() Report {
 	return newReport(append([]response{own}, peers.([]response)...))
 }
 
-// askPeers also asks the members that count as unreachable, because a starting node may not have reached any yet.
+// askPeers also asks the members that count as unreachable, because a starting node may not have
+// reached any yet.
 func (s *Service) askPeers() []response {
 	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 	defer cancel()

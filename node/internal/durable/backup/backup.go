@@ -1,12 +1,14 @@
-// Package backup is the file format of a backup: the batches that the replicated collections save, and when they were saved.
+// Package backup is the file format of a backup: the batches that the replicated collections save,
+// and when they were saved.
 //
 //	┌────────┬─────────┬────────┬────────┬─ any number of times ───┬────────┬──────────────────┐
 //	│ "OCbk" │ version │ length │ header │ kind   │ length │ batch │ "OCen" │ SHA-256 of all   │
 //	│        │ 1 byte  │ uint32 │ JSON   │ 1 byte │ uint32 │       │        │ bytes before it  │
 //	└────────┴─────────┴────────┴────────┴─────────────────────────┴────────┴──────────────────┘
 //
-// Lengths are big-endian. Later versions may add fields to the header without a new version number. Every version ends with the checksum, so that
-// a client can verify a download without knowing the format.
+// Lengths are big-endian. Later versions may add fields to the header without a new version number.
+// Every version ends with the checksum, so that a client can verify a download without knowing the
+// format.
 package backup
 
 import (
@@ -28,7 +30,8 @@ const (
 	version   = 1
 )
 
-// MaxSize is the size of the largest backup, in bytes. A node holds a backup in memory while it restores it.
+// MaxSize is the size of the largest backup, in bytes. A node holds a backup in memory while it
+// restores it.
 const MaxSize int64 = 4 << 30
 
 var (
@@ -46,7 +49,8 @@ type Header struct {
 	IsPartial bool `json:"partial,omitempty"` // the node knew that its data was incomplete
 }
 
-// ReadingsAt returns what the refill clock of the backup's cluster would read at a time, had it run on at full speed.
+// ReadingsAt returns what the refill clock of the backup's cluster would read at a time, had it run
+// on at full speed.
 func (h *Header) ReadingsAt(now time.Time) crdt.Readings {
 	readings, age := h.Readings, min(max(0, now.Sub(h.Time)), maxReading)
 	for p := range readings {

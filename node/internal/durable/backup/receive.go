@@ -18,8 +18,9 @@ const (
 	maxBatches    = 1 << 17 // a backup of MaxSize has about 16,000; without a bound, a stream of zeros would read as endless empty batches
 )
 
-// Read passes each batch of a backup to visit, which may keep it. The batches are verified only once Read has returned without an error.
-// It stops at the first bytes that cannot belong to a backup, so that a wrong file is never held in memory.
+// Read passes each batch of a backup to visit, which may keep it. The batches are verified only
+// once Read has returned without an error. It stops at the first bytes that cannot belong to a
+// backup, so that a wrong file is never held in memory.
 func Read(in io.Reader, visit func(Header, Batch)) (Header, error) {
 	r := receiver{in: in, sum: sha256.New()}
 	h, err := r.header()

@@ -1,4 +1,5 @@
-// Package errcode sets the code of an error, and derives it from the words of a node that is too old to send one.
+// Package errcode sets the code of an error, and derives it from the words of a node that is too
+// old to send one.
 package errcode
 
 import (
@@ -15,8 +16,8 @@ func With(code api.Code, r *api.Refusal) *api.Refusal {
 	return &out
 }
 
-// Infer returns the code of an error that was received from a node. If the node is too old to send one, the code is derived from the words of
-// its release, and is "" if they imply none.
+// Infer returns the code of an error that was received from a node. If the node is too old to send
+// one, the code is derived from the words of its release, and is "" if they imply none.
 //
 // Released clients match the same words, so they must stay in the errors that have these codes.
 func Infer(r *api.Refusal) api.Code {

@@ -35,7 +35,8 @@ func TestWordsAreReadOnlyWithoutACode(t *testing.T) {
 	}
 }
 
-// Released clients read the words of an error, and current ones its code. This test reads the node's source, because many errors are hard to provoke.
+// Released clients read the words of an error, and current ones its code. This test reads the
+// node's source, because many errors are hard to provoke.
 func TestWordsAndCodesAgree(t *testing.T) {
 	files, coded := token.NewFileSet(), 0
 	check := func(n ast.Node) bool {
@@ -76,8 +77,8 @@ func TestWordsAndCodesAgree(t *testing.T) {
 	}
 }
 
-// refusalIn returns the error that n creates, if n is an api.Refusal literal or a call of api.Refuse or With. The detail is the
-// concatenation of its strings.
+// refusalIn returns the error that n creates, if n is an api.Refusal literal or a call of
+// api.Refuse or With. The detail is the concatenation of its strings.
 func refusalIn(n ast.Node) (r api.Refusal, ok bool) {
 	switch n := n.(type) {
 	case *ast.CompositeLit:

@@ -1,13 +1,16 @@
-// Package forwarded finds a request's client and route behind proxies and routers. Nodes and the Go client share it.
+// Package forwarded finds a request's client and route behind proxies and routers. Nodes and the Go
+// client share it.
 //
 //	client ── proxy A ── proxy B ── server
 //	X-Forwarded-For:  what the client wrote, client's address, A's address     B is the peer
 //
-// Each proxy appends the address that called it. So the list is read from its right end, for as long as its writers are trusted: the client is
-// the rightmost address that is not a trusted proxy. What a client wrote itself is to the left of that, and is never read.
+// Each proxy appends the address that called it. So the list is read from its right end, for as
+// long as its writers are trusted: the client is the rightmost address that is not a trusted proxy.
+// What a client wrote itself is to the left of that, and is never read.
 //
-// A header such as X-Real-IP is used only if the application names it, because nothing in it says whether the proxy or the client wrote it.
-// Forwarded is not used, because none of the shipped proxies writes it by default.
+// A header such as X-Real-IP is used only if the application names it, because nothing in it says
+// whether the proxy or the client wrote it. Forwarded is not used, because none of the shipped
+// proxies writes it by default.
 package forwarded
 
 import (
@@ -25,21 +28,22 @@ const (
 	MaxHop  = 64 // maximum bytes of one entry; enough for an IPv6 address with brackets, zone and port
 )
 
-// Trusts reports whether an address is in one of the networks. It is for an application's list, which is unsorted and may differ between calls.
-// A node searches its own as a netset.Set.
+// Trusts reports whether an address is in one of the networks. It is for an application's list,
+// which is unsorted and may differ between calls. A node searches its own as a netset.Set.
 func Trusts(trusted []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(trusted, func(net netip.Prefix) bool { return net.Contains(a) })
 }
 
-// Walk returns the client's address, given the peer and the values of X-Forwarded-For. If it reaches an entry that is not an address, such as
-// "unknown", it returns the trusted proxy that wrote the entry.
+// Walk returns the client's address, given the peer and the values of X-Forwarded-For. If it
+// reaches an entry that is not an address, such as "unknown", it returns the trusted proxy that
+// wrote the entry.
 func Walk(peer netip.Addr, forwarded []string, trusts func(netip.Addr) bool) netip.Addr {
 	client, _ := Trace(peer, forwarded, trusts)
 	return client
 }
 
-// Trace is like Walk, and also reports whether there are unread entries to the left of the client. If so, the client sent X-Forwarded-For itself, and
-// may be an untrusted proxy.
+// Trace is like Walk, and also reports whether there are unread entries to the left of the client.
+// If so, the client sent X-Forwarded-For itself, and may be an untrusted proxy.
 func Trace(peer netip.Addr, forwarded []string, trusts func(netip.Addr) bool) (client netip.Addr, remain bool) {
 	at := peer.Unmap().WithZone("")
 	for i, hops := len(forwarded)-1, 0; i >= 0; i-- {
@@ -79,8 +83,9 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1}), r.RemoteAddr == "@" || local != nil && local.Network() == "unix"
 }
 
-// Client returns the client's address if the application has determined it: by passing its trusted proxies, or through earlier middleware that called
-// WithAddress or replaced RemoteAddr with an address without a port. Otherwise it returns the zero Addr.
+// Client returns the client's address if the application has determined it: by passing its trusted
+// proxies, or through earlier middleware that called WithAddress or replaced RemoteAddr with an
+// address without a port. Otherwise it returns the zero Addr.
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 	if trusted != nil {
 		if peer, ok := Peer(r); ok {
@@ -93,8 +98,8 @@ func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 	return Replaced(r)
 }
 
-// Replaced returns the address in RemoteAddr if it has no port, which means that earlier middleware has put it there. Otherwise it returns the
-// zero Addr, without parsing.
+// Replaced returns the address in RemoteAddr if it has no port, which means that earlier middleware
+// has put it there. Otherwise it returns the zero Addr, without parsing.
 func Replaced(r *http.Request) netip.Addr {
 	if strings.Count(r.RemoteAddr, ":") == 1 || strings.Contains(r.RemoteAddr, "]:") {
 		return netip.Addr{}
@@ -107,12 +112,14 @@ func Replaced(r *http.Request) netip.Addr {
 
 type clientKey struct{}
 
-// WithAddress returns a copy of r that stores the client's address in its context, so that later middleware needs no proxy settings of its own.
+// WithAddress returns a copy of r that stores the client's address in its context, so that later
+// middleware needs no proxy settings of its own.
 func WithAddress(r *http.Request, client netip.Addr) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), clientKey{}, client.Unmap().WithZone("")))
 }
 
-// RoutePath returns the path that the handler sees if a router has changed it, as http.StripPrefix does. Otherwise it returns "".
+// RoutePath returns the path that the handler sees if a router has changed it, as http.StripPrefix
+// does. Otherwise it returns "".
 func RoutePath(r *http.Request) string {
 	if r.URL == nil || r.RequestURI == "" {
 		return ""

@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// ClientByHeader is like Client, but prefers the address that a trusted peer has put in the named header. The name may be empty.
+// ClientByHeader is like Client, but prefers the address that a trusted peer has put in the named
+// header. The name may be empty.
 func ClientByHeader(r *http.Request, trusted []netip.Prefix, name string) netip.Addr {
 	if name != "" && hasTrustedPeer(r, trusted) {
 		if client, ok := headerAddress(r.Header, name); ok {
@@ -31,7 +32,8 @@ func ClientOrPeer(r *http.Request, trusted []netip.Prefix, name string) netip.Ad
 	return netip.Addr{}
 }
 
-// LacksHeader reports whether a trusted peer has forwarded a request without an address in the named header. A health check is not forwarded.
+// LacksHeader reports whether a trusted peer has forwarded a request without an address in the
+// named header. A health check is not forwarded.
 func LacksHeader(r *http.Request, trusted []netip.Prefix, name string) bool {
 	if name == "" || len(r.Header["X-Forwarded-For"]) == 0 {
 		return false

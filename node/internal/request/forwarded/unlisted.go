@@ -32,8 +32,9 @@ func ChainOf(r *http.Request, client netip.Addr) Chain {
 // Chained is a request that knows its Chain.
 type Chained interface{ Chain() Chain }
 
-// Behind returns the entry for which the client has itself forwarded the request, or "". If there is one, the client is either a proxy that is not
-// trusted, or has forged the entry. The search is from the right, so that a visitor cannot hide a proxy by naming it.
+// Behind returns the entry for which the client has itself forwarded the request, or "". If there
+// is one, the client is either a proxy that is not trusted, or has forged the entry. The search is
+// from the right, so that a visitor cannot hide a proxy by naming it.
 func (c Chain) Behind() string {
 	found, budget := c.Peer == c.Client, 2*maxHops
 	for _, rest := range slices.Backward(c.Hops) {
@@ -56,7 +57,8 @@ func (c Chain) Behind() string {
 
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598
 
-// IsPrivate reports whether an address is one from which hosting platforms connect, and visitors from the internet cannot.
+// IsPrivate reports whether an address is one from which hosting platforms connect, and visitors
+// from the internet cannot.
 func IsPrivate(a netip.Addr) bool {
 	return a.IsLoopback() || a.IsPrivate() || a.IsLinkLocalUnicast() || sharedSpace.Contains(a)
 }
@@ -66,8 +68,8 @@ const (
 	maxSuspects  = 256 // with more, counting starts over
 )
 
-// Detector warns of proxies that count as clients because they are not trusted. It changes no decision, as a client can imitate a proxy.
-// The zero value is ready to use.
+// Detector warns of proxies that count as clients because they are not trusted. It changes no
+// decision, as a client can imitate a proxy. The zero value is ready to use.
 type Detector struct {
 	warnedPrivate atomic.Bool
 
@@ -92,7 +94,8 @@ func (d *Detector) Note(log *slog.Logger, c Chain, denied bool) {
 	}
 }
 
-// reachesMany records a visitor behind a denied address, and reports whether to warn. That repeats hourly, so a scanner cannot use up the warning.
+// reachesMany records a visitor behind a denied address, and reports whether to warn. That repeats
+// hourly, so a scanner cannot use up the warning.
 func (d *Detector) reachesMany(suspect netip.Addr, behind string) bool {
 	visitor, ok := key.ParseAddr(behind)
 	if !ok || !d.mu.TryLock() { // a flood of denials must not queue here

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// AddressChain returns the addresses of a bound request, if the limits read the client's from it. Otherwise the chain is empty.
+// AddressChain returns the addresses of a bound request, if the limits read the client's from it.
+// Otherwise the chain is empty.
 func AddressChain(req *decision.Request, limits []*limit.Limit) forwarded.Chain {
 	readsAddress := func(l *limit.Limit) bool {
 		return slices.Contains(l.Rule.Needs(), api.AttrPeer) || req.Source != nil && slices.Contains(specs.Of(l).Needs(), api.AttrPeer)

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// blockedReading checks whether an application could read a blocked key from an irregular spelling of a cookie, as in "sid=x; SID=blocked". It
-// returns the parts of that key, or nil. Irregular spellings are checked only for blocks, and are not rate limited, because SID may be an unrelated
+// blockedReading checks whether an application could read a blocked key from an irregular spelling
+// of a cookie, as in "sid=x; SID=blocked". It returns the parts of that key, or nil. Irregular
+// spellings are checked only for blocks, and are not rate limited, because SID may be an unrelated
 // cookie that has the same value for all visitors.
 func (s *Source) blockedReading(l *limit.Limit, values []string) []string {
 	parts := key.Parts(l.KeySpec)

@@ -1,5 +1,6 @@
-// Package inbound connects a decision to the HTTP request that it is about: a proxy's check, a request in the embedded middleware, or the
-// description in a remote middleware's take. The request supplies the attributes for conditions and, if the caller names none, the keys.
+// Package inbound connects a decision to the HTTP request that it is about: a proxy's check, a
+// request in the embedded middleware, or the description in a remote middleware's take. The request
+// supplies the attributes for conditions and, if the caller names none, the keys.
 package inbound
 
 import (
@@ -28,14 +29,15 @@ type Source struct {
 	keys       key.Buffer // all keys of this request
 }
 
-// Trust holds the node's settings for identifying the sender of a request: its trusted proxies and its JWT verifier.
+// Trust holds the node's settings for identifying the sender of a request: its trusted proxies and
+// its JWT verifier.
 type Trust struct {
 	Proxies netset.Set
 	Tokens  *jwt.Verifier // may be nil
 }
 
-// Bind makes req evaluate its conditions on r. If ownKeys is set, req also reads its keys from r, and req.Key is used only for limits without a key
-// setting. req.Name must already be set.
+// Bind makes req evaluate its conditions on r. If ownKeys is set, req also reads its keys from r,
+// and req.Key is used only for limits without a key setting. req.Name must already be set.
 func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownKeys bool) {
 	*s = Source{request: r, name: req.Name, keys: s.keys[:0]}
 	req.Attributes, req.Client = caller.Subject(&s.request, nil, trust.Tokens), s
@@ -107,8 +109,9 @@ func (s *Source) ClientAddress() string {
 	return values[0]
 }
 
-// OwnKeys reports whether middleware without a key function reads the keys for these limits from the request, as their configs specify. Otherwise it
-// uses the peer's address for all of them, for compatibility with released versions.
+// OwnKeys reports whether middleware without a key function reads the keys for these limits from
+// the request, as their configs specify. Otherwise it uses the peer's address for all of them, for
+// compatibility with released versions.
 func OwnKeys(limits []*limit.Limit) bool {
 	first := ""
 	for _, l := range limits {
@@ -124,8 +127,9 @@ func OwnKeys(limits []*limit.Limit) bool {
 	return false
 }
 
-// UnusedKey returns a warning about the first limit whose configured key is a header, the path or the method, or "" if there is none. It is for
-// middleware that ignores the configured keys, because OwnKeys is false.
+// UnusedKey returns a warning about the first limit whose configured key is a header, the path or
+// the method, or "" if there is none. It is for middleware that ignores the configured keys,
+// because OwnKeys is false.
 func UnusedKey(limits []*limit.Limit) string {
 	for _, l := range limits {
 		if text := *unusedKeys.Of(l); text != "" {
@@ -151,13 +155,15 @@ func IsSet(r *caller.Request, field string) bool {
 	return slices.Contains(values, "1")
 }
 
-// keyed asks the client for an idempotency key, without which a take from a spending chain cannot be refunded.
+// keyed asks the client for an idempotency key, without which a take from a spending chain cannot
+// be refunded.
 var keyed = []string{forwarded.AttrKeyed}
 
 // authorization asks for the header that has the token if no proxy has copied it.
 var authorization = []string{api.AttrHeader + "authorization"}
 
-// Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
+// Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil.
+// ownKeys is as in Bind.
 func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {
 		for _, l := range limits {
@@ -208,8 +214,9 @@ func (t Trust) KeyNeeds(limits []*limit.Limit, ownKeys bool) (all []string) {
 	return slices.Compact(all)
 }
 
-// ForMiddleware converts an error about a missing or repeated key into a Refusal with status 422, and returns other errors unchanged. Middleware
-// rejects a request on 422, whereas it may fail open on other errors.
+// ForMiddleware converts an error about a missing or repeated key into a Refusal with status 422,
+// and returns other errors unchanged. Middleware rejects a request on 422, whereas it may fail open
+// on other errors.
 func ForMiddleware(err error) error {
 	if err != nil && errors.As(err, new(*decision.KeyError)) {
 		return &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: err.Error()}

@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// TenantID is the placeholder in the issuer of a multi-tenant application in Microsoft Entra ID. It stands for a token's claim tid.
+// TenantID is the placeholder in the issuer of a multi-tenant application in Microsoft Entra ID. It
+// stands for a token's claim tid.
 const TenantID = "{tenantid}"
 
-// tenantIssuer matches the v1 and v2 forms of an issuer: https://sts.windows.net/TENANT/ and https://login.microsoftonline.com/TENANT/v2.0.
+// tenantIssuer matches the v1 and v2 forms of an issuer: https://sts.windows.net/TENANT/ and
+// https://login.microsoftonline.com/TENANT/v2.0.
 var tenantIssuer = regexp.MustCompile(`://.+/([\w-]+)/(?:v2\.0/?)?$`)
 
 // tenantOf returns the tenant that an issuer names, in lower case, or "" if it names none.

@@ -41,10 +41,12 @@ func canonical(algorithm string) string {
 	return algorithm
 }
 
-// IsSupported reports whether some kind of key verifies signatures of an algorithm. That excludes the algorithm "none".
+// IsSupported reports whether some kind of key verifies signatures of an algorithm. That excludes
+// the algorithm "none".
 func IsSupported(algorithm string) bool { return slices.Contains(allAlgorithms, canonical(algorithm)) }
 
-// Key is a public key or an HMAC secret. The key's type determines its algorithms, so a token cannot cause a public key to be used as an HMAC secret.
+// Key is a public key or an HMAC secret. The key's type determines its algorithms, so a token
+// cannot cause a public key to be used as an HMAC secret.
 type Key struct {
 	ID     string // kid; may be empty
 	Issuer string // the only issuer that the key vouches for; "" means any
@@ -68,8 +70,9 @@ func (k Key) Supports(algorithm string) bool {
 	return slices.Contains(k.algorithms, canonical(algorithm))
 }
 
-// Verifies reports whether signature is the key's signature of text. It uses golang-jwt, because go-jose rejects two kinds of tokens that are in
-// use: those with padding, and HS384 or HS512 with a secret that is shorter than the hash.
+// Verifies reports whether signature is the key's signature of text. It uses golang-jwt, because
+// go-jose rejects two kinds of tokens that are in use: those with padding, and HS384 or HS512 with
+// a secret that is shorter than the hash.
 func (k Key) Verifies(algorithm, text string, signature []byte) bool {
 	return k.Supports(algorithm) && jwt.GetSigningMethod(canonical(algorithm)).Verify(text, signature, k.material) == nil
 }
@@ -83,14 +86,15 @@ func (k Key) Equal(other Key) bool {
 // Source is the origin of a key set. It determines whether the set may contain HMAC secrets.
 type Source bool
 
-// HMAC secrets are accepted only from a file. Anybody can read a URL, so a secret published there would let anybody sign tokens.
+// HMAC secrets are accepted only from a file. Anybody can read a URL, so a secret published there
+// would let anybody sign tokens.
 const (
 	FromFile Source = true
 	FromURL  Source = false
 )
 
-// Parse returns the usable keys of a key set, or an error if there is none. It skips other keys, such as those for encryption.
-// Errors do not quote the text, which may have secrets.
+// Parse returns the usable keys of a key set, or an error if there is none. It skips other keys,
+// such as those for encryption. Errors do not quote the text, which may have secrets.
 func Parse(text []byte, source Source) ([]Key, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("the key set is larger than %d MiB", MaxBytes>>20)
@@ -135,7 +139,8 @@ func parseKey(text []byte) (Key, bool) {
 	return Key{ID: jwk.KeyID, Tenant: tenantOf(extension.Issuer), material: jwk.Key, algorithms: algorithms, encoded: encoded}, err == nil
 }
 
-// decodeKey parses a JSON Web Key, ignoring its certificate fields. They add no trust here, and go-jose would reject the key for a flaw in them.
+// decodeKey parses a JSON Web Key, ignoring its certificate fields. They add no trust here, and
+// go-jose would reject the key for a flaw in them.
 func decodeKey(text []byte) (jwk jose.JSONWebKey, ok bool) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(text, &fields) != nil {

@@ -9,13 +9,15 @@ import (
 const (
 	maxCacheBytes = 32 << 20
 
-	// Estimated memory overheads in bytes, including the unused capacity of maps, slices and allocator size classes.
+	// Estimated memory overheads in bytes, including the unused capacity of maps, slices and
+	// allocator size classes.
 	tokenOverhead = 192
 	claimOverhead = 96
 	valueOverhead = 48
 )
 
-// cache holds the tokens whose signature is valid, keyed by their whole text. When it is full, it evicts tokens at random.
+// cache holds the tokens whose signature is valid, keyed by their whole text. When it is full, it
+// evicts tokens at random.
 type cache struct {
 	mu     sync.RWMutex // guards the rest
 	tokens map[string]*claims
@@ -25,7 +27,8 @@ type cache struct {
 
 func newCache() *cache { return &cache{tokens: map[string]*claims{}, hasKey: map[string]bool{}} }
 
-// withSizeClass estimates the bytes that the allocator uses for text, allowing 25% for rounding up to a size class.
+// withSizeClass estimates the bytes that the allocator uses for text, allowing 25% for rounding up
+// to a size class.
 func withSizeClass(text string) int { return len(text) + len(text)/4 }
 
 func (c *cache) get(token string) *claims {
@@ -34,7 +37,8 @@ func (c *cache) get(token string) *claims {
 	return c.tokens[token]
 }
 
-// add caches a verified token, and returns its entry. It retains token, which must not share memory with a request.
+// add caches a verified token, and returns its entry. It retains token, which must not share memory
+// with a request.
 func (c *cache) add(token string, l lifetime, foreign *mismatch) *claims {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +75,8 @@ func (c *cache) remember(of *claims, wanted claim) {
 	c.grow(of, bytes)
 }
 
-// firstUnusable returns the first of the claims that has been read, but that no token has had as a single value, or "".
+// firstUnusable returns the first of the claims that has been read, but that no token has had as a
+// single value, or "".
 func (c *cache) firstUnusable(names []string) string {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -83,7 +88,8 @@ func (c *cache) firstUnusable(names []string) string {
 	return ""
 }
 
-// grow adds bytes to the size of a token's entry, and evicts entries until the cache fits in maxCacheBytes. The caller must hold mu.
+// grow adds bytes to the size of a token's entry, and evicts entries until the cache fits in
+// maxCacheBytes. The caller must hold mu.
 func (c *cache) grow(of *claims, bytes int) {
 	of.bytes += bytes
 	c.bytes += bytes

@@ -17,7 +17,8 @@ import (
 // leeway allows for a difference between the clocks of the issuer and the node.
 const leeway = 60 * time.Second
 
-// payload is the decoded claims of a token. Numbers keep their text, because a float64 would round large IDs.
+// payload is the decoded claims of a token. Numbers keep their text, because a float64 would round
+// large IDs.
 type payload map[string]any
 
 // lifetime is the interval in which a token is valid, in Unix seconds, including the leeway.
@@ -56,7 +57,8 @@ func (p payload) isFrom(issuer string) bool {
 	return actual == issuer || tenant != "" && actual == strings.Replace(issuer, jwks.TenantID, tenant, 1)
 }
 
-// isOfTenant reports whether the token's iss names a tenant, which must be in lower case, and its tid names no other.
+// isOfTenant reports whether the token's iss names a tenant, which must be in lower case, and its
+// tid names no other.
 func (p payload) isOfTenant(tenant string) bool {
 	iss, _ := p["iss"].(string)
 	tid, _ := p["tid"].(string)
@@ -129,7 +131,8 @@ func (p payload) claim(name string) claim {
 
 var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
 
-// lookup returns the value of a claim. A name that starts with a slash is a JSON Pointer (RFC 6901); any other name is literal.
+// lookup returns the value of a claim. A name that starts with a slash is a JSON Pointer (RFC
+// 6901); any other name is literal.
 func (p payload) lookup(name string) any {
 	pointer, isPointer := strings.CutPrefix(name, "/")
 	if !isPointer {
@@ -166,8 +169,8 @@ func textOf(value any) string {
 	return ""
 }
 
-// claims is a correctly signed token. It keeps only the claims that limits have asked for, because the whole payload would take several times the
-// memory of the text.
+// claims is a correctly signed token. It keeps only the claims that limits have asked for, because
+// the whole payload would take several times the memory of the text.
 type claims struct {
 	token string
 	lifetime

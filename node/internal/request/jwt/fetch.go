@@ -50,7 +50,8 @@ func (s *source) fetch(ctx context.Context, transport http.RoundTripper) (fetche
 	return fetched{URLHash: hashOf(s.url), Issuers: s.issuers, At: time.Now(), Set: text, keys: keys}, err
 }
 
-// keysURL returns the URL of the source's key set. For an issuer, it reads the document that OpenID Connect Discovery 1.0 defines.
+// keysURL returns the URL of the source's key set. For an issuer, it reads the document that OpenID
+// Connect Discovery 1.0 defines.
 func (s *source) keysURL(ctx context.Context, transport http.RoundTripper) (string, error) {
 	if s.issuer == "" {
 		return s.url, nil
@@ -76,8 +77,8 @@ func (s *source) keysURL(ctx context.Context, transport http.RoundTripper) (stri
 	return document.KeysURL, nil
 }
 
-// download returns the body at address. It reads at most jwks.MaxBytes+1 bytes, so that jwks.Parse can detect an oversized key set.
-// Errors do not contain the address, which may have a credential.
+// download returns the body at address. It reads at most jwks.MaxBytes+1 bytes, so that jwks.Parse
+// can detect an oversized key set. Errors do not contain the address, which may have a credential.
 func download(ctx context.Context, transport http.RoundTripper, address string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -95,7 +96,8 @@ func download(ctx context.Context, transport http.RoundTripper, address string) 
 	return io.ReadAll(io.LimitReader(response.Body, jwks.MaxBytes+1))
 }
 
-// checkRedirect limits the number of redirects, and requires HTTPS. Plain HTTP is allowed only within the loopback host that the config names.
+// checkRedirect limits the number of redirects, and requires HTTPS. Plain HTTP is allowed only
+// within the loopback host that the config names.
 func checkRedirect(next *http.Request, earlier []*http.Request) error {
 	first := earlier[0].URL
 	staysLocal := first.Scheme == "http" && next.URL.Host == first.Host

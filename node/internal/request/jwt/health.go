@@ -115,7 +115,8 @@ func (v *Verifier) Problems() (all []string) {
 	return slices.Concat(s.keyProblems(), all)
 }
 
-// Tick logs a missing jwt section, and judges the requests of the last 20 s. It must be called at least once a second.
+// Tick logs a missing jwt section, and judges the requests of the last 20 s. It must be called at
+// least once a second.
 func (v *Verifier) Tick(now time.Time) {
 	s, h := v.current(), &v.health
 	h.mu.Lock()
@@ -138,7 +139,8 @@ func (v *Verifier) Tick(now time.Time) {
 	h.due = now.Add(judgeEvery)
 }
 
-// judge updates the verdict. It logs a finding when it appears, unless it has just logged the same kind. The caller must hold health.mu.
+// judge updates the verdict. It logs a finding when it appears, unless it has just logged the same
+// kind. The caller must hold health.mu.
 func (v *Verifier) judge(s *state, now time.Time) {
 	h, current := &v.health, v.tally()
 	recent := current.minus(h.base)
@@ -154,8 +156,8 @@ func (v *Verifier) judge(s *state, now time.Time) {
 	}
 }
 
-// diagnose returns why recent tokens do not count, if they don't. Requests without a token are normal, so they are a reason only until the first token
-// has counted. The caller must hold health.mu.
+// diagnose returns why recent tokens do not count, if they don't. Requests without a token are
+// normal, so they are a reason only until the first token has counted. The caller must hold health.mu.
 func (v *Verifier) diagnose(s *state, recent tally) finding {
 	const advice = "; to examine one, run: openclaw-edge explain"
 	valid, unknown := recent.results[Valid], recent.results[UnknownKey]

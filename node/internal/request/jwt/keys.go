@@ -22,7 +22,8 @@ const (
 	reloadWait   = 3 * time.Second  // how long a reload waits for the keys; less than its callers wait
 )
 
-// state is a snapshot of the jwt config and its keys. It is immutable, except for the contents of its cache.
+// state is a snapshot of the jwt config and its keys. It is immutable, except for the contents of
+// its cache.
 type state struct {
 	cfg     *config.JWT
 	carrier Carrier
@@ -80,8 +81,8 @@ func (s *state) keyProblems() (all []string) {
 	return all
 }
 
-// Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads files, but does not contact the issuer. The result
-// is closed when that refresh has ended.
+// Configure applies a jwt section, which may be nil, and signals Run to refresh the keys. It reads
+// files, but does not contact the issuer. The result is closed when that refresh has ended.
 func (v *Verifier) Configure(cfg *config.JWT) (refreshed <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -108,7 +109,8 @@ func (v *Verifier) Configure(cfg *config.JWT) (refreshed <-chan struct{}) {
 	return v.nextRefresh
 }
 
-// Reload is like Configure, but waits a few seconds for the keys, and returns warnings about those that it did not get.
+// Reload is like Configure, but waits a few seconds for the keys, and returns warnings about those
+// that it did not get.
 func (v *Verifier) Reload(cfg *config.JWT) (warnings []string) {
 	select {
 	case <-v.Configure(cfg):
@@ -121,7 +123,8 @@ func (v *Verifier) Reload(cfg *config.JWT) (warnings []string) {
 	}
 }
 
-// Open sets the file that stores the issuers' keys across restarts, and loads the keys from it. If file is empty, keys are not stored.
+// Open sets the file that stores the issuers' keys across restarts, and loads the keys from it. If
+// file is empty, keys are not stored.
 func (v *Verifier) Open(file string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -133,8 +136,8 @@ func (v *Verifier) Open(file string) {
 	}
 }
 
-// install makes next the current state, after combining its keys from all sources. It discards the token cache if any key was removed. The caller
-// must hold mu.
+// install makes next the current state, after combining its keys from all sources. It discards the
+// token cache if any key was removed. The caller must hold mu.
 func (v *Verifier) install(next state) {
 	before := next.keys
 	next.keys = nil
@@ -155,11 +158,12 @@ func (v *Verifier) install(next state) {
 	v.state.Store(&next)
 }
 
-// IsReady reports whether the node can start serving. It is false only while the node lacks the keys of an issuer, and the first attempt to fetch
-// them has not finished.
+// IsReady reports whether the node can start serving. It is false only while the node lacks the
+// keys of an issuer, and the first attempt to fetch them has not finished.
 func (v *Verifier) IsReady() bool { return v.attempted.Load() || !v.current().lacksKeys() }
 
-// Run refreshes the keys until ctx ends: every five minutes, after Configure, after a token with an unknown key, and every 10 s while it lacks any.
+// Run refreshes the keys until ctx ends: every five minutes, after Configure, after a token with an
+// unknown key, and every 10 s while it lacks any.
 func (v *Verifier) Run(ctx context.Context) {
 	var said []string // the problems of the last refresh
 	var saidAt time.Time
@@ -210,7 +214,8 @@ func (v *Verifier) awaitRefresh(ctx context.Context, last time.Time) {
 	}
 }
 
-// Refresh reloads the key file, and fetches the keys of all sources in parallel. It describes those that failed, whose previous keys stay in use.
+// Refresh reloads the key file, and fetches the keys of all sources in parallel. It describes those
+// that failed, whose previous keys stay in use.
 func (v *Verifier) Refresh(ctx context.Context) (problems []string) {
 	s := v.current()
 	if s == nil {

@@ -39,7 +39,8 @@ func decodeJSON(part string, into any) bool {
 	return ok && decoder.Decode(into) == nil
 }
 
-// decodePart accepts Base64 padding, which the standard forbids, because AWS's Application Load Balancer sends it.
+// decodePart accepts Base64 padding, which the standard forbids, because AWS's Application Load
+// Balancer sends it.
 func decodePart(part string) (decoded []byte, ok bool) {
 	encoding := base64.RawURLEncoding
 	if strings.HasSuffix(part, "=") {

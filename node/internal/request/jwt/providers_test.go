@@ -26,7 +26,8 @@ for (const alg of ["RS256", "PS256", "ES256", "EdDSA", "HS256"]) {
 console.log(JSON.stringify({ keys, tokens }));
 `
 
-// shapes lists payloads as identity providers document them, with the expected keys and values of some claims. A list or an object cannot be a key.
+// shapes lists payloads as identity providers document them, with the expected keys and values of
+// some claims. A list or an object cannot be a key.
 var shapes = []struct {
 	provider, payload string
 	keys              map[string]string

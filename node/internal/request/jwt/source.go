@@ -24,7 +24,8 @@ type source struct {
 	err     error // why the last fetch failed
 }
 
-// fetched is a downloaded key set. The zero value has no keys. Its exported fields are saved in the data directory.
+// fetched is a downloaded key set. The zero value has no keys. Its exported fields are saved in the
+// data directory.
 type fetched struct {
 	URLHash string          `json:"url_sha256,omitzero"` // hashed because the URL may contain a credential
 	Issuers []string        `json:"issuers,omitzero"`
@@ -51,7 +52,8 @@ func sourcesOf(cfg *config.JWT) (all []source) {
 
 func hashOf(url string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(url))) }
 
-// inherit gives the source the first known keys that came from its URL, or that served the same issuers. So a wrong URL does not remove working keys.
+// inherit gives the source the first known keys that came from its URL, or that served the same
+// issuers. So a wrong URL does not remove working keys.
 func (s *source) inherit(known []fetched) {
 	for _, f := range known {
 		sameIssuers := len(f.Issuers) > 0 && slices.Equal(f.Issuers, s.issuers)
@@ -71,7 +73,8 @@ type keyFile struct {
 	Discovered []fetched `json:"discovered,omitzero"`
 }
 
-// saveKeys writes the keys of the sources to a file. It does nothing if there are no keys, or path is empty.
+// saveKeys writes the keys of the sources to a file. It does nothing if there are no keys, or path
+// is empty.
 func saveKeys(path string, sources []source) error {
 	var file keyFile
 	for _, s := range sources {
@@ -93,7 +96,8 @@ func saveKeys(path string, sources []source) error {
 	return datafile.WriteSynced(path, text, 0o600)
 }
 
-// loadKeys reads the key sets that saveKeys has written. It returns none if the file is missing or damaged.
+// loadKeys reads the key sets that saveKeys has written. It returns none if the file is missing or
+// damaged.
 func loadKeys(path string) (all []fetched) {
 	var file keyFile
 	text, err := os.ReadFile(path)

@@ -15,8 +15,8 @@ const (
 	maxAllForeign = 2 * maxForeign // of all clients; higher, so that one client cannot hide a mistake in the config
 )
 
-// throttle counts the signature checks of forged and foreign tokens. The counts are cleared every second, so the maps cannot hold more clients than
-// the node can verify tokens in one second.
+// throttle counts the signature checks of forged and foreign tokens. The counts are cleared every
+// second, so the maps cannot hold more clients than the node can verify tokens in one second.
 type throttle struct {
 	mu         sync.Mutex // guards the rest
 	second     int64
@@ -25,8 +25,8 @@ type throttle struct {
 	allForeign int
 }
 
-// clientOf returns the address under which a client is throttled. Like key: ip, it groups IPv6 addresses by prefix. All requests without an address
-// count as one client.
+// clientOf returns the address under which a client is throttled. Like key: ip, it groups IPv6
+// addresses by prefix. All requests without an address count as one client.
 func clientOf(a netip.Addr) netip.Addr {
 	a = key.Unwrap(a)
 	if a.Is6() {
@@ -48,7 +48,8 @@ func (t *throttle) noteFailure(client netip.Addr, now time.Time) {
 	t.failures[client]++
 }
 
-// takeForeign reports whether the signature of a foreign token may be checked, and counts the check if so.
+// takeForeign reports whether the signature of a foreign token may be checked, and counts the check
+// if so.
 func (t *throttle) takeForeign(client netip.Addr, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package jwt verifies the JSON Web Token of a limited request, and reads its claims. A token that does not verify has no claims, like a
-// request without one. No error, log line or metric has a token, or any of its claims but iss and aud.
+// Package jwt verifies the JSON Web Token of a limited request, and reads its claims. A token that
+// does not verify has no claims, like a request without one. No error, log line or metric has a
+// token, or any of its claims but iss and aud.
 //
 //	token.go     the result for one request
 //	verifier.go  verification of a header or cookie value
@@ -14,7 +15,8 @@
 //	metrics.go
 package jwt
 
-// Result is the outcome of verifying a request's token: Valid, or the reason why the token is not accepted.
+// Result is the outcome of verifying a request's token: Valid, or the reason why the token is not
+// accepted.
 type Result uint8
 
 // The possible results. Valid and the results after it are counted in openclaw_jwt_tokens_total.
@@ -61,7 +63,8 @@ type Token struct {
 	foreign *mismatch // nil unless Result is OtherIssuer or OtherAudience
 }
 
-// String describes the result, with the token's iss or aud if that is the reason. They may be forged, so the text is not for the log.
+// String describes the result, with the token's iss or aud if that is the reason. They may be
+// forged, so the text is not for the log.
 func (t Token) String() string {
 	if t.foreign == nil {
 		return t.Result.String()
@@ -72,8 +75,8 @@ func (t Token) String() string {
 // IsKnown reports whether conditions can rely on the token's claims, or on their absence.
 func (t Token) IsKnown() bool { return t.Result != Unknown && t.Result != Repeated }
 
-// Values returns the text of a claim, or that of each element if it is a list. A name that starts with a slash is a JSON Pointer.
-// The result must not be changed.
+// Values returns the text of a claim, or that of each element if it is a list. A name that starts
+// with a slash is a JSON Pointer. The result must not be changed.
 func (t Token) Values(name string) []string {
 	if t.claims == nil {
 		return nil

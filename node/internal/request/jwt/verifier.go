@@ -19,8 +19,8 @@ const (
 	maxKeysTried  = 3
 )
 
-// Verifier verifies tokens according to the jwt section of a config. It is safe for concurrent use. A nil Verifier behaves as if there were no jwt
-// section.
+// Verifier verifies tokens according to the jwt section of a config. It is safe for concurrent use.
+// A nil Verifier behaves as if there were no jwt section.
 type Verifier struct {
 	log       *slog.Logger
 	transport http.RoundTripper
@@ -70,8 +70,8 @@ func (v *Verifier) Carrier() (Carrier, bool) {
 	return s.carrier, true
 }
 
-// Needs returns the request attributes that middleware must send for verification: the token, and the client's address, by which forged tokens are
-// throttled. The result must not be changed.
+// Needs returns the request attributes that middleware must send for verification: the token, and
+// the client's address, by which forged tokens are throttled. The result must not be changed.
 func (v *Verifier) Needs() []string {
 	if s := v.current(); s != nil {
 		return s.needs
@@ -86,8 +86,9 @@ func (v *Verifier) current() *state {
 	return v.state.Load()
 }
 
-// Verify verifies the token in values, which are the values of the request's Carrier. It never waits for the issuer, and does not allocate for a
-// cached token. client is called only for a token that is not cached, and may return the zero address. Without a jwt section, the token is absent.
+// Verify verifies the token in values, which are the values of the request's Carrier. It never
+// waits for the issuer, and does not allocate for a cached token. client is called only for a token
+// that is not cached, and may return the zero address. Without a jwt section, the token is absent.
 func (v *Verifier) Verify(values []string, client func() netip.Addr) Token {
 	s := v.current()
 	if s == nil {
@@ -128,9 +129,10 @@ func (v *Verifier) verify(s *state, values []string, client func() netip.Addr) T
 	return Token{Result: Valid, claims: known}
 }
 
-// find extracts the token from a header or cookie value, and returns it with its cache entry, or nil. Any value may start with a scheme, because
-// proxies and applications copy Authorization to other places, and a token has no white space. find first tries the usual "Bearer " prefix, because
-// scanning a token for white space takes longer than the rest of a check.
+// find extracts the token from a header or cookie value, and returns it with its cache entry, or
+// nil. Any value may start with a scheme, because proxies and applications copy Authorization to
+// other places, and a token has no white space. find first tries the usual "Bearer " prefix,
+// because scanning a token for white space takes longer than the rest of a check.
 func (s *state) find(value string) (text string, known *claims) {
 	text = strings.TrimPrefix(value, "Bearer ")
 	if known = s.cache.get(text); known != nil {
@@ -140,8 +142,9 @@ func (s *state) find(value string) (text string, known *claims) {
 	return text, s.cache.get(text)
 }
 
-// verifyNew verifies a token that is not cached. It returns its new cache entry if it is correctly signed and current, and otherwise the reason.
-// The signature of a token for another issuer or audience is checked too, because it tells a mistake in the config from a forgery. Such a token
+// verifyNew verifies a token that is not cached. It returns its new cache entry if it is correctly
+// signed and current, and otherwise the reason. The signature of a token for another issuer or
+// audience is checked too, because it tells a mistake in the config from a forgery. Such a token
 // cannot count either way, so it has a budget of its own, and never throttles its client.
 func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.Time) (*claims, Token) {
 	switch {
@@ -172,7 +175,8 @@ func (v *Verifier) verifyNew(s *state, text string, client netip.Addr, now time.
 	return nil, Token{Result: result}
 }
 
-// checkSignature verifies the signature with the configured keys. It never uses a key or key URL that is embedded in the token.
+// checkSignature verifies the signature with the configured keys. It never uses a key or key URL
+// that is embedded in the token.
 func (v *Verifier) checkSignature(s *state, t *parsed, parties Result, client netip.Addr) Result {
 	if t.header.Critical != nil {
 		return Malformed
@@ -196,8 +200,9 @@ func (v *Verifier) checkSignature(s *state, t *parsed, parties Result, client ne
 	return BadSignature
 }
 
-// keysFor returns the keys that may have signed a token, with exact matches of the key ID first. An empty ID, on the key or in the token, matches any
-// ID. A token from an issuer that is not accepted cannot count, so it gets the keys of all issuers.
+// keysFor returns the keys that may have signed a token, with exact matches of the key ID first. An
+// empty ID, on the key or in the token, matches any ID. A token from an issuer that is not accepted
+// cannot count, so it gets the keys of all issuers.
 func (s *state) keysFor(t *parsed, parties Result) []jwks.Key {
 	id := t.header.KeyID
 	isMultiTenant := slices.ContainsFunc(s.cfg.Issuers, func(issuer string) bool { return strings.Contains(issuer, jwks.TenantID) })

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Given returns the i-th value as the request had it, if that is an address which normalization has changed. Otherwise it returns "". Normalization
-// can reduce an address to its network, but a block may cover only a part of that network, so blocks are checked against this value. Given is not a
+// Given returns the i-th value as the request had it, if that is an address which normalization has
+// changed. Otherwise it returns "". Normalization can reduce an address to its network, but a block
+// may cover only a part of that network, so blocks are checked against this value. Given is not a
 // method, because that would make it part of the public API.
 func Given(k *Key, i int) string {
 	if i < MaxParts {
@@ -15,13 +16,14 @@ func Given(k *Key, i int) string {
 	return ""
 }
 
-// isReduced reports whether Given must return value, the i-th value of a request, whose normalized form is normal.
+// isReduced reports whether Given must return value, the i-th value of a request, whose normalized
+// form is normal.
 func isReduced(s Spec, i int, value, normal string) bool {
 	return s.parts[i].Source == IP && i < MaxParts && value != normal
 }
 
-// ParseNetwork reads a network in CIDR notation, or an address, which is a network of one. It masks the host bits, and converts IPv4 that is
-// embedded in IPv6. The result is invalid for any other text.
+// ParseNetwork reads a network in CIDR notation, or an address, which is a network of one. It masks
+// the host bits, and converts IPv4 that is embedded in IPv6. The result is invalid for any other text.
 func ParseNetwork(text string) netip.Prefix {
 	if !strings.ContainsAny(text, ".:") { // such as a hash; a failed parse would allocate
 		return netip.Prefix{}
@@ -40,7 +42,8 @@ func ParseNetwork(text string) netip.Prefix {
 	return network
 }
 
-// NetworkValue returns a network as keys and the names of customers spell it: in CIDR notation, except for a single IPv4 address.
+// NetworkValue returns a network as keys and the names of customers spell it: in CIDR notation,
+// except for a single IPv4 address.
 func NetworkValue(network netip.Prefix) string {
 	if network.Addr().Is4() && network.IsSingleIP() {
 		return network.Addr().String()

@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Append appends the bucket key for the given normalized values to b. api.AppendKey documents the format.
+// Append appends the bucket key for the given normalized values to b. api.AppendKey documents the
+// format.
 func Append[T string | []byte](b []byte, values ...T) []byte {
 	b, _ = appendParts(b, values)
 	return b
@@ -88,7 +89,8 @@ func AppendNet(b []byte, a netip.Addr, bits int) []byte {
 	return netip.PrefixFrom(a, bits).Masked().AppendTo(b)
 }
 
-// ParseAddr reads an IP address, with or without brackets and a port. It unmaps an IPv4-mapped address and drops the zone.
+// ParseAddr reads an IP address, with or without brackets and a port. It unmaps an IPv4-mapped
+// address and drops the zone.
 func ParseAddr(text string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(text)
 	if err != nil {

@@ -6,22 +6,25 @@ import (
 	"strings"
 )
 
-// Exports show a secret as its hash, but a secret may itself look like a hash. To avoid the ambiguity, operators and billing systems write a
-// hash with HashPrefix. The prefix has no meaning in requests that consume tokens, which treat such a value as an ordinary secret.
+// Exports show a secret as its hash, but a secret may itself look like a hash. To avoid the
+// ambiguity, operators and billing systems write a hash with HashPrefix. The prefix has no meaning
+// in requests that consume tokens, which treat such a value as an ordinary secret.
 
-// HashPrefix precedes the explicit form of a hash: the 32 hex digits that responses show, or all 64 of the SHA-256.
+// HashPrefix precedes the explicit form of a hash: the 32 hex digits that responses show, or all 64
+// of the SHA-256.
 const HashPrefix = "sha256:"
 
 var (
 	errBadHash = errors.New("invalid hash; expected " + HashPrefix + " followed by 32 or 64 hex digits")
 
-	// ErrAmbiguous rejects a write whose value is both the secret of one known customer and the hash of another. The message does not
-	// include the value, which may be a secret.
+	// ErrAmbiguous rejects a write whose value is both the secret of one known customer and the
+	// hash of another. The message does not include the value, which may be a secret.
 	ErrAmbiguous = errors.New("a value of 32 hex digits may be a key or the hash of one, and the stored data does not tell which; nothing was changed; write " +
 		HashPrefix + "HASH, with the hash that exports show or the SHA-256 of the key")
 )
 
-// ParseHash parses a value that starts with HashPrefix, and returns the 32-digit hash that responses show. It returns "" for a value without the prefix.
+// ParseHash parses a value that starts with HashPrefix, and returns the 32-digit hash that
+// responses show. It returns "" for a value without the prefix.
 func ParseHash(value string) (string, error) {
 	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
 	switch {
@@ -40,8 +43,8 @@ func isDigest(text string) bool {
 	return IsHash(text) || len(text) == 2*hashDigits && IsHash(text[:hashDigits]) && IsHash(text[hashDigits:])
 }
 
-// ResemblesHash reports whether a value is not a valid explicit hash but may be intended as a hash: either it is a digest without
-// HashPrefix, or it has HashPrefix without a valid digest.
+// ResemblesHash reports whether a value is not a valid explicit hash but may be intended as a hash:
+// either it is a digest without HashPrefix, or it has HashPrefix without a valid digest.
 func ResemblesHash(value string) bool {
 	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
 	if explicit {
@@ -50,8 +53,9 @@ func ResemblesHash(value string) bool {
 	return isDigest(digits)
 }
 
-// FromExplicit is like FromValues, but also accepts hashes with HashPrefix. The second result, shown, is the key under the assumption that
-// the values were copied from a response, and so may be normalized already.
+// FromExplicit is like FromValues, but also accepts hashes with HashPrefix. The second result,
+// shown, is the key under the assumption that the values were copied from a response, and so may be
+// normalized already.
 func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, Key{Bucket: Everyone}, nil
@@ -74,7 +78,8 @@ func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 	return WithGiven(s, join(normal, nil), values), fromText(s, string(Append(nil, bare...)), (*Part).fromPath), err
 }
 
-// WithoutPrefixes removes HashPrefix from the hashed parts of text, so that the result can be passed to FromPath.
+// WithoutPrefixes removes HashPrefix from the hashed parts of text, so that the result can be
+// passed to FromPath.
 func WithoutPrefixes(s Spec, text string) (string, error) {
 	if secretIndex(s) < 0 || !Fits(s, text) {
 		return text, nil
@@ -92,7 +97,8 @@ func WithoutPrefixes(s Spec, text string) (string, error) {
 	return strings.Join(values, "|"), nil
 }
 
-// explicit calls ParseHash if the part is hashed. For other parts it returns "", because HashPrefix has no meaning there.
+// explicit calls ParseHash if the part is hashed. For other parts it returns "", because HashPrefix
+// has no meaning there.
 func (p *Part) explicit(value string) (string, error) {
 	if !p.Hash {
 		return "", nil

@@ -12,7 +12,8 @@ const maxHost = 253
 
 var errHost = errors.New("invalid host; expected one host name or address, such as shop.example.com or [2001:db8::1]")
 
-// NormalHost returns a host in lower case, without its port and trailing dot. It returns "" for anything but a single plain host.
+// NormalHost returns a host in lower case, without its port and trailing dot. It returns "" for
+// anything but a single plain host.
 func NormalHost(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && strings.Trim(host[i+1:], "0123456789") == "" {
 		host = host[:i]
@@ -29,8 +30,9 @@ func NormalHost(host string) string {
 	return strings.ToLower(strings.TrimRight(host, "."))
 }
 
-// hostValue returns the normalized form of a host for use in a key. For an invalid host it returns NoValue with the error, so that all
-// invalid hosts share one bucket if the caller cannot reject the request.
+// hostValue returns the normalized form of a host for use in a key. For an invalid host it returns
+// NoValue with the error, so that all invalid hosts share one bucket if the caller cannot reject
+// the request.
 func hostValue(text string, buf *Buffer) (string, error) {
 	host := NormalHost(text)
 	if host == "" || len(host) > maxHost || host[0] == '.' || strings.Contains(host, "..") {
@@ -47,7 +49,8 @@ func hostValue(text string, buf *Buffer) (string, error) {
 	return buf.keepUnless(host, append(a.AppendTo(append(room[:0], '[')), ']')), nil
 }
 
-// checkHosts returns an error if a text for FromPath has an invalid host. NoValue is accepted, so that operators can name that bucket.
+// checkHosts returns an error if a text for FromPath has an invalid host. NoValue is accepted, so
+// that operators can name that bucket.
 func checkHosts(s Spec, text string) error {
 	if !HasHost(s) {
 		return nil

@@ -1,5 +1,5 @@
-// Package key builds the key of a bucket from the values that identify a customer in a request. A limit's key setting is parsed once into a
-// [Spec]. Three functions then build keys from it:
+// Package key builds the key of a bucket from the values that identify a customer in a request. A
+// limit's key setting is parsed once into a [Spec]. Three functions then build keys from it:
 //
 //	FromValues  one value for each part, as a request has it: named keys, proxy checks and Envoy
 //	FromPath    one text, as a request has it or as responses show it: a URL path, Redis and Go calls
@@ -24,7 +24,8 @@ const (
 	// Everyone is the key of the only bucket of a limit without parts.
 	Everyone = "global"
 
-	// NoValue replaces an empty key in front ends that cannot reject a request. It cannot collide with a header value, which never contains a NUL byte.
+	// NoValue replaces an empty key in front ends that cannot reject a request. It cannot collide
+	// with a header value, which never contains a NUL byte.
 	NoValue = "\x00"
 )
 
@@ -34,8 +35,8 @@ var errEmpty = errors.New("the key is empty; specify one, such as alice")
 type Key struct {
 	Bucket string
 
-	// Lossy means that Split cannot recover the parts from Bucket. A decision then cannot rely on the block status that the bucket has
-	// cached, and must look up the parts.
+	// Lossy means that Split cannot recover the parts from Bucket. A decision then cannot rely on
+	// the block status that the bucket has cached, and must look up the parts.
 	Lossy bool
 
 	n     uint8
@@ -76,8 +77,8 @@ func OfBucket(s Spec, bucket string) Key {
 	return New(bucket, Split(len(s.parts), bucket, room[:0]), false)
 }
 
-// Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions are looked up by these values. There may be
-// fewer values than the Spec has parts; see FromPath.
+// Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions are
+// looked up by these values. There may be fewer values than the Spec has parts; see FromPath.
 func (k *Key) Parts() []string {
 	if k.rare != nil && k.rare.many != nil {
 		return k.rare.many
@@ -85,8 +86,8 @@ func (k *Key) Parts() []string {
 	return k.few[:k.n]
 }
 
-// Buffer stores the text of keys, so that building a key does not allocate. The keys are valid until the Buffer is truncated. A nil *Buffer
-// allocates ordinary strings instead.
+// Buffer stores the text of keys, so that building a key does not allocate. The keys are valid
+// until the Buffer is truncated. A nil *Buffer allocates ordinary strings instead.
 type Buffer []byte
 
 // Keep copies text into the buffer and returns the copy as a string.
@@ -99,7 +100,8 @@ func (b *Buffer) Keep(text []byte) string {
 	return unsafe.String(unsafe.SliceData((*b)[start:]), len(text))
 }
 
-// keepUnless is like Keep, but if the parameter same equals text, it returns that string and copies nothing.
+// keepUnless is like Keep, but if the parameter same equals text, it returns that string and copies
+// nothing.
 func (b *Buffer) keepUnless(same string, text []byte) string {
 	if string(text) == same {
 		return same
@@ -109,8 +111,8 @@ func (b *Buffer) keepUnless(same string, text []byte) string {
 
 // FromValues builds a key from one value per part. It overwrites values with their normalized forms.
 //
-// The key is empty if its only value normalizes to an empty string, as "Bearer " does. FromValues returns a usable key even with an error,
-// for callers that must not reject a request; see Value.
+// The key is empty if its only value normalizes to an empty string, as "Bearer " does. FromValues
+// returns a usable key even with an error, for callers that must not reject a request; see Value.
 func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, nil
@@ -138,9 +140,10 @@ func join(parts []string, buf *Buffer) Key {
 	return New(buf.keepUnless(parts[0], text), parts, hashed && len(parts) > 1)
 }
 
-// Value normalizes a value for the i-th part of a key. If the part expects an IP address and the value is not one, Value returns an error
-// together with the unchanged value. If the key also has a hashed part, it returns the value's hash instead, because the value may be a
-// secret in the wrong position. For an invalid host it returns NoValue and an error.
+// Value normalizes a value for the i-th part of a key. If the part expects an IP address and the
+// value is not one, Value returns an error together with the unchanged value. If the key also has a
+// hashed part, it returns the value's hash instead, because the value may be a secret in the wrong
+// position. For an invalid host it returns NoValue and an error.
 func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 	normal, err := s.parts[i].Normalize(value, buf)
 	switch {
@@ -154,8 +157,9 @@ func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 
 // FromPath returns the key for a text that has the parts joined by |.
 //
-// If text has a different number of parts than the Spec, the whole text becomes the first and only part of the key. This keeps Go programs
-// working that join the parts in their own way. Other front ends reject such a text beforehand; see Fits.
+// If text has a different number of parts than the Spec, the whole text becomes the first and only
+// part of the key. This keeps Go programs working that join the parts in their own way. Other front
+// ends reject such a text beforehand; see Fits.
 func FromPath(s Spec, text string) (Key, error) {
 	switch {
 	case text == "":
@@ -195,7 +199,8 @@ func Rewrite(s Spec, text string) string {
 	return fromText(s, text, (*Part).fromPath).Bucket
 }
 
-// FromStored returns the key that a stored bucket or reservation belongs to. A key that is already normalized stays as it is.
+// FromStored returns the key that a stored bucket or reservation belongs to. A key that is already
+// normalized stays as it is.
 func FromStored(s Spec, text string) string { return fromText(s, text, (*Part).fromStored).Bucket }
 
 // fromText normalizes each part of a text.
@@ -235,15 +240,16 @@ func Fits(s Spec, text string) bool {
 	return len(s.parts) < 2 || strings.Count(text, "|") == len(s.parts)-1
 }
 
-// IsBucket reports whether text has all its parts and FromPath would return it unchanged. It is a fast check that runs on every take, and
-// may return false negatives.
+// IsBucket reports whether text has all its parts and FromPath would return it unchanged. It is a
+// fast check that runs on every take, and may return false negatives.
 func IsBucket(s *Spec, text string) bool {
 	isPlain := s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark
 	return isPlain && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 
-// Split appends the n parts of a bucket key to the slice room. Hashed parts remain hashed. If the key does not have n parts, Split appends nothing,
-// because it is unknown which part the key represents: the first if it came from a Go call, or any part if it came from an Envoy descriptor.
+// Split appends the n parts of a bucket key to the slice room. Hashed parts remain hashed. If the
+// key does not have n parts, Split appends nothing, because it is unknown which part the key
+// represents: the first if it came from a Go call, or any part if it came from an Envoy descriptor.
 // No plan or erasure therefore applies to such a bucket.
 func Split(n int, bucket string, room []string) []string {
 	switch {
@@ -261,7 +267,8 @@ func Split(n int, bucket string, room []string) []string {
 	return room
 }
 
-// The key of an overflow bucket has OverflowBytes bytes, and starts with OverflowMark, which does not occur in UTF-8.
+// The key of an overflow bucket has OverflowBytes bytes, and starts with OverflowMark, which does
+// not occur in UTF-8.
 const (
 	OverflowMark  = 0xff
 	OverflowBytes = 3

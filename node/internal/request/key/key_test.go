@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The expected keys for all front ends are recorded in node/internal/tests/keys. The tests here check properties that a list of examples cannot cover.
+// The expected keys for all front ends are recorded in node/internal/tests/keys. The tests here
+// check properties that a list of examples cannot cover.
 
 var specs = [][]string{
 	{""}, {"header=X-User"}, {"header=Authorization,hash"}, {"query=email,lower"}, {"ip"}, {"ip=48"}, {"path=2"},

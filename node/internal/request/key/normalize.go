@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Normalize returns the form in which a value from a request is used in a key, such as the hash of an API key or the network of an address.
+// Normalize returns the form in which a value from a request is used in a key, such as the hash of
+// an API key or the network of an address.
 func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 	var room [MaxBytes + 1]byte
 	switch {
@@ -40,7 +41,8 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 
 func (p *Part) groupsIPv4() bool { return p.Width4 >= MinPrefix4 && p.Width4 < WholeIPv4 }
 
-// Bits returns the length of the prefix that counts as one client, for addresses of the same family as a.
+// Bits returns the length of the prefix that counts as one client, for addresses of the same family
+// as a.
 func (p *Part) Bits(a netip.Addr) int {
 	switch {
 	case !a.Is4():
@@ -59,8 +61,8 @@ func (p *Part) appendNet(b []byte, a netip.Addr) []byte {
 	return AppendNet(b, a, p.Width)
 }
 
-// fromPath is like fromStored, but for a value that may come straight from a request. It first removes the query from a path, and the Bearer
-// scheme from unhashed credentials.
+// fromPath is like fromStored, but for a value that may come straight from a request. It first
+// removes the query from a path, and the Bearer scheme from unhashed credentials.
 func (p *Part) fromPath(value string) string {
 	if p.Source == Path {
 		value, _, _ = strings.Cut(value, "?")
@@ -71,8 +73,8 @@ func (p *Part) fromPath(value string) string {
 	return p.fromStored(value)
 }
 
-// fromStored is like Normalize, but for a value that may be normalized already: it takes 32 lower-case hex digits as a hash, and
-// 2001:db8::/64 as a network. It never fails.
+// fromStored is like Normalize, but for a value that may be normalized already: it takes 32
+// lower-case hex digits as a hash, and 2001:db8::/64 as a network. It never fails.
 func (p *Part) fromStored(value string) string {
 	switch {
 	case IsHash(value) || value == NoValue:
@@ -95,7 +97,8 @@ func (p *Part) fromStored(value string) string {
 	return value
 }
 
-// Credentials returns a header's value. For Authorization and Proxy-Authorization, it removes the scheme, which clients may write in any letter case.
+// Credentials returns a header's value. For Authorization and Proxy-Authorization, it removes the
+// scheme, which clients may write in any letter case.
 func Credentials(header, value string) string {
 	if hasScheme(header) {
 		return withoutScheme(value)
@@ -117,8 +120,8 @@ func withoutScheme(value string) string {
 	return value
 }
 
-// bearerToken returns the first word after the scheme Bearer, or "". Further words are dropped, because applications that split the header
-// at white space ignore them too.
+// bearerToken returns the first word after the scheme Bearer, or "". Further words are dropped,
+// because applications that split the header at white space ignore them too.
 func bearerToken(value string) string {
 	const scheme = "Bearer"
 	if len(value) <= len(scheme) || !strings.EqualFold(value[:len(scheme)], scheme) {
@@ -132,8 +135,9 @@ func bearerToken(value string) string {
 	return rest[gap : gap+prefixLength(rest[gap:], false)]
 }
 
-// prefixLength returns the length in bytes of the leading white space of text if space is true, and of the leading non-space text otherwise.
-// Bytes that are not valid UTF-8 are read as Latin-1, as Node.js and Python do for headers.
+// prefixLength returns the length in bytes of the leading white space of text if space is true, and
+// of the leading non-space text otherwise. Bytes that are not valid UTF-8 are read as Latin-1, as
+// Node.js and Python do for headers.
 func prefixLength(text string, space bool) int {
 	for i, r := range text {
 		if r == utf8.RuneError {

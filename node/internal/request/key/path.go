@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// AppendPath appends the first n segments of a request's target, so that all spellings of a resource have one key. The path is decoded, and
-// has no query, ;parameters, tabs, line breaks, empty segments, "." or "..". A backslash counts as a slash.
+// AppendPath appends the first n segments of a request's target, so that all spellings of a
+// resource have one key. The path is decoded, and has no query, ;parameters, tabs, line breaks,
+// empty segments, "." or "..". A backslash counts as a slash.
 func AppendPath(b []byte, uri string, n int) []byte {
 	var begins [MaxSegments]int // the offsets in b at which the first n segments begin
 	empty, depth := len(b), 0

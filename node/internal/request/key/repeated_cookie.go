@@ -2,7 +2,8 @@ package key
 
 import "slices"
 
-// SeveralError means that a request has several keys for a limit, because it repeats a cookie with different values.
+// SeveralError means that a request has several keys for a limit, because it repeats a cookie with
+// different values.
 type SeveralError struct {
 	Values  [][]string // for each key, one value of each part
 	Refusal error      // the error to return if the caller can use only one key
@@ -11,7 +12,8 @@ type SeveralError struct {
 func (e *SeveralError) Error() string { return e.Refusal.Error() }
 func (e *SeveralError) Unwrap() error { return e.Refusal }
 
-// FromSeveral calls FromValues for each element of SeveralError.Values. It returns the first key. Others returns the remaining distinct keys.
+// FromSeveral calls FromValues for each element of SeveralError.Values. It returns the first key.
+// Others returns the remaining distinct keys.
 func FromSeveral(s Spec, values [][]string) (first Key, _ error) {
 	for i := range values {
 		switch k, err := FromValues(s, values[i], nil); {
@@ -29,7 +31,8 @@ func FromSeveral(s Spec, values [][]string) (first Key, _ error) {
 	return first, nil
 }
 
-// Others returns the additional keys under which the same request is counted. It is not a method, because that would make it part of the public API.
+// Others returns the additional keys under which the same request is counted. It is not a method,
+// because that would make it part of the public API.
 func Others(k *Key) []Key {
 	if k.rare == nil {
 		return nil

@@ -64,13 +64,15 @@ type Part struct {
 	Lower  bool
 	Hash   bool
 
-	// Unsupported means that this version cannot extract the part from a request. A caller can still pass its value.
+	// Unsupported means that this version cannot extract the part from a request. A caller can
+	// still pass its value.
 	Unsupported bool
 
 	credentials bool // the header's value may start with a scheme
 }
 
-// ParsePart reads the text of a part. It accepts any text, because a limit may come from a node of a later version.
+// ParsePart reads the text of a part. It accepts any text, because a limit may come from a node of
+// a later version.
 func ParsePart(text string) (p Part) {
 	text, p.Hash = strings.CutSuffix(text, ",hash")
 	text, p.Lower = strings.CutSuffix(text, ",lower")
@@ -123,7 +125,8 @@ func (p *Part) setPrefixes(argument string) {
 
 // Spec is a limit's parsed key setting. The zero value has no parts, so all requests share one bucket.
 //
-// Spec has no exported fields or methods, because limit.Limit contains a Spec and they would become public API.
+// Spec has no exported fields or methods, because limit.Limit contains a Spec and they would become
+// public API.
 type Spec struct {
 	parts    []Part
 	verbatim bool
@@ -167,7 +170,8 @@ func HasClaim(s Spec) bool {
 // secretIndex returns the index of the first hashed part, or -1.
 func secretIndex(s Spec) int { return slices.IndexFunc(s.parts, func(p Part) bool { return p.Hash }) }
 
-// NetworkIn returns the client's address or network in the parts of a normalized key. The result is invalid if there is none.
+// NetworkIn returns the client's address or network in the parts of a normalized key. The result is
+// invalid if there is none.
 func NetworkIn(s Spec, parts []string) (net netip.Prefix) {
 	at := AddressIndex(s)
 	if at < 0 || at >= len(parts) {

@@ -18,7 +18,8 @@ func fromLatin1(text string) string {
 	return string(b)
 }
 
-// decodeOverlong decodes ASCII characters that are encoded in two or three bytes, such as C0 AF for a slash, as lax UTF-8 decoders do.
+// decodeOverlong decodes ASCII characters that are encoded in two or three bytes, such as C0 AF for
+// a slash, as lax UTF-8 decoders do.
 func decodeOverlong(text string) string {
 	if utf8.ValidString(text) {
 		return text

@@ -8,9 +8,11 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Counts reports whether a request to which the limit applies matches the condition of its count_when. An ambiguous attribute matches, as under
-// "when". But if the caller has not supplied an attribute that any condition reads, the request does not count, because a ban would be a guess.
-// req.Attributes may be nil. Counts is not a method, because that would make it part of the public API.
+// Counts reports whether a request to which the limit applies matches the condition of its
+// count_when. An ambiguous attribute matches, as under "when". But if the caller has not supplied
+// an attribute that any condition reads, the request does not count, because a ban would be a
+// guess. req.Attributes may be nil. Counts is not a method, because that would make it part of the
+// public API.
 func Counts(r *Rule, req *Request) bool {
 	if req.Attributes == nil {
 		return len(r.all) == 0
@@ -19,7 +21,8 @@ func Counts(r *Rule, req *Request) bool {
 	return r.count.firstBelow(asCounted(req), uncertain) == nil && !slices.ContainsFunc(r.all, lacks)
 }
 
-// Rewritten is implemented by Attributes whose AppView may have a path that the server chose, and not the client.
+// Rewritten is implemented by Attributes whose AppView may have a path that the server chose, and
+// not the client.
 type Rewritten interface {
 	CountedPath() string // replaces the paths of the AppView in count_when; "": they stay
 }
@@ -35,7 +38,8 @@ func asCounted(req *Request) *Request {
 	return &Request{Attributes: req.Attributes, hasAppPaths: true, appPaths: paths}
 }
 
-// PresenceOnly returns the attributes of the headers whose presence a limit tests, and whose values it does not read. r may be nil.
+// PresenceOnly returns the attributes of the headers whose presence a limit tests, and whose values
+// it does not read. r may be nil.
 func PresenceOnly(r *Rule) (attributes []string) {
 	for _, attribute := range r.Needs() {
 		reads := func(c *clause) bool { return c.field == headerField && c.attribute == attribute }
@@ -47,7 +51,8 @@ func PresenceOnly(r *Rule) (attributes []string) {
 	return attributes
 }
 
-// CountsInWords says which requests a limit counts, as in "responses with the status 404". r is the limit's rule.
+// CountsInWords says which requests a limit counts, as in "responses with the status 404". r is the
+// limit's rule.
 func CountsInWords(r *Rule, c *crdt.CountWhen) string {
 	words := "allowed requests"
 	switch {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Explain returns the reasons for the result of Applies, with one sentence for each condition that contributes to it.
+// Explain returns the reasons for the result of Applies, with one sentence for each condition that
+// contributes to it.
 func (r *Rule) Explain(req *Request) []string {
 	if r == nil || r.when == nil && r.unless == nil {
 		return []string{"the limit has no conditions"}
@@ -43,7 +44,8 @@ func inWords(conditions []condition) (all []string) {
 	return all
 }
 
-// words returns readable descriptions of the attribute that a clause tests, and of the values that it accepts.
+// words returns readable descriptions of the attribute that a clause tests, and of the values that
+// it accepts.
 func (c *clause) words() (subject, want string) {
 	if c.field == addressField {
 		return "ip", networksInWords(c.networks.Networks)
@@ -79,7 +81,8 @@ func explain(setting string, conditions []condition, req *Request, least outcome
 	return reasons, false
 }
 
-// describe states the outcome of a clause. It does not repeat the request's values, which may be credentials.
+// describe states the outcome of a clause. It does not repeat the request's values, which may be
+// credentials.
 func (c *clause) describe(req *Request) string {
 	subject, want := c.words()
 	known := false

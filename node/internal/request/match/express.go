@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// If a request target is absolute, or has a fragment or white space, each nested Express router passes the rest of it to Node's url.parse. That
-// function treats //user@host as an authority, and escapes some characters. The router then removes a prefix of the wrong length, and so serves
+// If a request target is absolute, or has a fragment or white space, each nested Express router
+// passes the rest of it to Node's url.parse. That function treats //user@host as an authority, and
+// escapes some characters. The router then removes a prefix of the wrong length, and so serves
 // /flats/'/x/lock# as /flats/:id/lock.
 
 // confusesExpress reports whether nested Express routers may misroute target, as described above.
@@ -31,7 +32,8 @@ type expressRoutes struct {
 	work  int // bytes processed so far; above maxTotal, the result is incomplete
 }
 
-// visit records the paths that a router mounted at prefix may see for target, and recurses into the routers that could be nested in it.
+// visit records the paths that a router mounted at prefix may see for target, and recurses into the
+// routers that could be nested in it.
 func (e *expressRoutes) visit(prefix, target string) {
 	state := [2]string{prefix, target}
 	if e.work += len(prefix) + len(target); e.seen[state] || e.work > maxTotal {
@@ -72,7 +74,8 @@ var (
 		" ", "%20", "\t", "%09")
 )
 
-// legacyPath returns the path that url.parse finds in a target. An invalid port becomes its first segment.
+// legacyPath returns the path that url.parse finds in a target. An invalid port becomes its first
+// segment.
 func legacyPath(target string) string {
 	path := convertBackslashes(cutAtAny(target, "?#"))
 	authority := strings.TrimSuffix(legacyAuthority.FindString(path), "/")

@@ -11,14 +11,15 @@ import (
 
 // Client is implemented by Attributes that may know the client's address.
 type Client interface {
-	// Client returns the client's address, or the zero address if it is unknown. mayBeProxy is true if that address sent X-Forwarded-For, but is not
-	// a trusted proxy.
+	// Client returns the client's address, or the zero address if it is unknown. mayBeProxy is true
+	// if that address sent X-Forwarded-For, but is not a trusted proxy.
 	Client() (address netip.Addr, mayBeProxy bool)
 }
 
 // Claims is implemented by Attributes that may have a token.
 type Claims interface {
-	// Claim returns the text of a claim, or that of each element of a list. Without a valid token, every claim is known to be absent.
+	// Claim returns the text of a claim, or that of each element of a list. Without a valid token,
+	// every claim is known to be absent.
 	Claim(name string) (values []string, known bool)
 
 	// RepeatsToken reports whether the request has several tokens, which makes its claims unknown.
@@ -42,8 +43,9 @@ func (r *Request) client() (address netip.Addr, mayBeProxy bool) {
 	return netip.Addr{}, false
 }
 
-// matchClaim matches a JWT claim. For a list, one matching element is enough for the outcome yes, because all elements come from the issuer. The
-// values of a repeated header, in contrast, must all match.
+// matchClaim matches a JWT claim. For a list, one matching element is enough for the outcome yes,
+// because all elements come from the issuer. The values of a repeated header, in contrast, must all
+// match.
 func (c *clause) matchClaim(req *Request) (o outcome) {
 	values, known := req.claim(c.name)
 	if !known {
@@ -58,8 +60,9 @@ func (c *clause) matchClaim(req *Request) (o outcome) {
 	return o
 }
 
-// matchAddress matches the client's address. If the address may be that of an untrusted proxy, a match yields uncertain instead of yes. Otherwise an
-// unless condition would exempt everyone behind that proxy.
+// matchAddress matches the client's address. If the address may be that of an untrusted proxy, a
+// match yields uncertain instead of yes. Otherwise an unless condition would exempt everyone behind
+// that proxy.
 func (c *clause) matchAddress(req *Request) outcome {
 	address, mayBeProxy := req.client()
 	if !address.IsValid() {
@@ -68,8 +71,9 @@ func (c *clause) matchAddress(req *Request) outcome {
 	return outcomeOf(c.networks.ContainsAddress(key.Unwrap(address)), !mayBeProxy)
 }
 
-// AppliesFrom reports whether a rule applies to some and to all requests from a network, of which nothing else is known. The network is invalid if
-// it is unknown too. It is not a method, because that would make it part of the public API.
+// AppliesFrom reports whether a rule applies to some and to all requests from a network, of which
+// nothing else is known. The network is invalid if it is unknown too. It is not a method, because
+// that would make it part of the public API.
 func AppliesFrom(r *Rule, network netip.Prefix) (some, all bool) {
 	if r == nil {
 		return true, true
@@ -81,7 +85,8 @@ func AppliesFrom(r *Rule, network netip.Prefix) (some, all bool) {
 	return when != no && unless != yes, when == yes && unless == no
 }
 
-// matchNetwork returns the best outcome of any condition for a request of which only the client's network is known.
+// matchNetwork returns the best outcome of any condition for a request of which only the client's
+// network is known.
 func matchNetwork(conditions []condition, network netip.Prefix) (best outcome) {
 	for _, clauses := range conditions {
 		worst := yes
@@ -98,7 +103,8 @@ func matchNetwork(conditions []condition, network netip.Prefix) (best outcome) {
 	return best
 }
 
-// networksInWords describes a list of networks for an explanation. It names the first four, and counts the rest.
+// networksInWords describes a list of networks for an explanation. It names the first four, and
+// counts the rest.
 func networksInWords(networks []netip.Prefix) string {
 	const most = 4
 	var names []string

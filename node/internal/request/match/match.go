@@ -1,7 +1,8 @@
 // Package match decides whether a limit's conditions (when and unless) select an HTTP request.
 //
-// A clause evaluates to yes, no or uncertain. It is uncertain if the caller did not supply the attribute, if the attribute is too large, or if only
-// some of its readings match. A reading is one way in which a server may interpret the attribute. An uncertain clause counts as true in a "when"
+// A clause evaluates to yes, no or uncertain. It is uncertain if the caller did not supply the
+// attribute, if the attribute is too large, or if only some of its readings match. A reading is one
+// way in which a server may interpret the attribute. An uncertain clause counts as true in a "when"
 // condition, and as false in an "unless" condition, so the limit applies in case of doubt.
 //
 //	match.go     rules and their evaluation
@@ -112,7 +113,8 @@ func Compile(d *crdt.Definition) *Rule {
 	return r
 }
 
-// compile returns the clauses of each condition. The parameter places lists the sources of the limit's key, such as "query=user,hash".
+// compile returns the clauses of each condition. The parameter places lists the sources of the
+// limit's key, such as "query=user,hash".
 func compile(conditions []crdt.Condition, places []string) (all []condition) {
 	for _, c := range conditions {
 		var clauses condition
@@ -165,8 +167,8 @@ func compileNamed(f field, h crdt.HeaderCondition, places []string) clause {
 	return c
 }
 
-// Needs returns the attributes that the rule reads, by their names in a request description. Those for claims depend on the node's
-// config, and are not included. The result must not be changed.
+// Needs returns the attributes that the rule reads, by their names in a request description. Those
+// for claims depend on the node's config, and are not included. The result must not be changed.
 func (r *Rule) Needs() []string {
 	if r == nil {
 		return nil
@@ -174,7 +176,8 @@ func (r *Rule) Needs() []string {
 	return r.needs
 }
 
-// Applies reports whether the limit applies to a request. It allocates only for an unusual path, an upper-case host or an encoded value.
+// Applies reports whether the limit applies to a request. It allocates only for an unusual path, an
+// upper-case host or an encoded value.
 func (r *Rule) Applies(req *Request) bool {
 	return r == nil || (r.when == nil || anyReaches(r.when, req, uncertain)) && !anyReaches(r.unless, req, yes)
 }
@@ -228,7 +231,8 @@ func (c *clause) matchesAppView(req *Request) bool {
 	return false
 }
 
-// evaluateSent matches the request as it was sent. A method, host or target with several values is uncertain.
+// evaluateSent matches the request as it was sent. A method, host or target with several values is
+// uncertain.
 func (c *clause) evaluateSent(req *Request) outcome {
 	switch c.field {
 	case methodField:
@@ -285,7 +289,8 @@ func (c *clause) matchPath(req *Request) outcome {
 	return outcomeOf(some, all)
 }
 
-// matchReading matches one interpretation of a path. The outcome is uncertain if the path matches only when case is ignored.
+// matchReading matches one interpretation of a path. The outcome is uncertain if the path matches
+// only when case is ignored.
 func (c *clause) matchReading(segments []string, req *Request) (o outcome) {
 	for i := range c.patterns {
 		if p := &c.patterns[i]; p.matches(segments, true) {

@@ -25,7 +25,8 @@ func (a *attributes) Header(name string) ([]string, bool) {
 	return a.headers[name], a.headers != nil
 }
 
-// judge derives a condition's outcome from its effect as a "when" condition and as an "unless" condition.
+// judge derives a condition's outcome from its effect as a "when" condition and as an "unless"
+// condition.
 func judge(t interface{ Errorf(string, ...any) }, c crdt.Condition, a attributes) outcome {
 	list, req := []crdt.Condition{c}, &Request{Attributes: &a}
 	selects, exempts := Compile(&crdt.Definition{When: list}).Applies(req), !Compile(&crdt.Definition{Unless: list}).Applies(req)
@@ -178,7 +179,8 @@ func TestManyWildcardsAreCheap(t *testing.T) {
 	}
 }
 
-// Whatever a target is, the path that a Go server would route must be selected, and no other path may exempt it.
+// Whatever a target is, the path that a Go server would route must be selected, and no other path
+// may exempt it.
 func FuzzPath(f *testing.F) {
 	for _, seed := range []string{"/login", "//a/../%6cogin/", "/public/%2e%2e/login", `/a;b\..#`, "http://a/public/x"} {
 		f.Add(seed)

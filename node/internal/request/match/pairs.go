@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/param"
 )
 
-// matchQuery matches the clause against every value that a server may read for its parameter from a raw query.
+// matchQuery matches the clause against every value that a server may read for its parameter from a
+// raw query.
 func (c *clause) matchQuery(query string) outcome {
 	t := tally{clause: c}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -47,7 +48,8 @@ func (c *clause) matchQuery(query string) outcome {
 	return t.outcome()
 }
 
-// addText adds the outcomes for a value as it is and, if it is not valid UTF-8, as Latin-1 and as overlong UTF-8.
+// addText adds the outcomes for a value as it is and, if it is not valid UTF-8, as Latin-1 and as
+// overlong UTF-8.
 func (t *tally) addText(value string) {
 	t.add(t.matchSent(value))
 	if latin1 := fromLatin1(value); latin1 != value {
@@ -56,8 +58,8 @@ func (t *tally) addText(value string) {
 	}
 }
 
-// addIrregular adds the outcomes for a pair on which servers disagree: some ignore it, some read it whole, and some split it at one of the sets of
-// separators.
+// addIrregular adds the outcomes for a pair on which servers disagree: some ignore it, some read it
+// whole, and some split it at one of the sets of separators.
 func (t *tally) addIrregular(pair string, readings func(sent string) []string, separators ...string) {
 	t.add(t.matchValue(""))
 	var values []string
@@ -99,8 +101,8 @@ func distinct(texts []string) []string {
 	return slices.Compact(texts)
 }
 
-// queryReadings returns the values that servers may read for an encoded query value: decoded with and without + as a space, and undecoded if a strict
-// decoder would reject it.
+// queryReadings returns the values that servers may read for an encoded query value: decoded with
+// and without + as a space, and undecoded if a strict decoder would reject it.
 func queryReadings(sent string) []string {
 	spaced := strings.ReplaceAll(sent, "+", " ")
 	values := []string{api.Unescape(spaced), api.Unescape(sent)}
@@ -124,8 +126,8 @@ func (c *clause) matchCookies(headers []string) outcome {
 
 var cookieSeparators = []string{",", " \t", ", \t"}
 
-// IrregularCookies returns the values that servers may read for a cookie from pairs with another spelling of its name, with invalid syntax,
-// or with a plus sign, which some decode as a space.
+// IrregularCookies returns the values that servers may read for a cookie from pairs with another
+// spelling of its name, with invalid syntax, or with a plus sign, which some decode as a space.
 func IrregularCookies(headers []string, name string) (values []string) {
 	for _, header := range headers {
 		for pair := range strings.SplitSeq(header, ";") {
@@ -149,7 +151,8 @@ func IrregularCookies(headers []string, name string) (values []string) {
 	return distinct(values)
 }
 
-// addCookie adds the outcomes for the value of a cookie pair: as sent, without quotes, and percent-decoded.
+// addCookie adds the outcomes for the value of a cookie pair: as sent, without quotes, and
+// percent-decoded.
 func (t *tally) addCookie(pair string) {
 	key, sent, _ := strings.Cut(pair, "=")
 	value := unquote(sent)
@@ -158,7 +161,8 @@ func (t *tally) addCookie(pair string) {
 	}
 	if key != t.name || strings.ContainsFunc(value, isCookieSyntax) {
 		t.addIrregular(pair, cookieReadings, cookieSeparators...)
-		// After an unclosed quote, Werkzeug continues the value into the following pairs, which middleware does not send to the node.
+		// After an unclosed quote, Werkzeug continues the value into the following pairs, which
+		// middleware does not send to the node.
 		if openQuote.MatchString(sent) && (t.expressions != nil || strings.Contains(strings.Join(t.values, ""), ";")) {
 			t.add(uncertain)
 		}
@@ -176,7 +180,8 @@ func (t *tally) addCookie(pair string) {
 	}
 }
 
-// isCookieSyntax reports whether RFC 6265 forbids r in a cookie value. Servers drop, split, trim or unescape a value with such a character.
+// isCookieSyntax reports whether RFC 6265 forbids r in a cookie value. Servers drop, split, trim or
+// unescape a value with such a character.
 func isCookieSyntax(r rune) bool {
 	visibleASCII := ' ' < r && r < 0x7f
 	return !visibleASCII || r == '"' || r == '\\' || r == ','
@@ -194,7 +199,8 @@ var (
 	backslashEscape = regexp.MustCompile(`\\([0-3][0-7][0-7]|.)`)
 )
 
-// cookieReadings returns the values that servers may read for a cookie value that RFC 6265 does not allow.
+// cookieReadings returns the values that servers may read for a cookie value that RFC 6265 does not
+// allow.
 func cookieReadings(sent string) (values []string) {
 	trimmed := strings.TrimFunc(fromLatin1(sent), isSpace)
 	forms := []string{sent, trimmed, cutAtAny(trimmed, ", \t")}

@@ -6,8 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is a compiled path pattern. Matching backtracks only to the last wildcard, both among segments and within one, so its time is at
-// most proportional to the length of the pattern times that of the path.
+// pattern is a compiled path pattern. Matching backtracks only to the last wildcard, both among
+// segments and within one, so its time is at most proportional to the length of the pattern times
+// that of the path.
 type pattern struct {
 	head []segment // the segments before the first **, or all segments if there is none
 	tail []segment // the segments from the first ** on
@@ -95,8 +96,8 @@ func matchGlob(glob, text string, fold bool) bool {
 	return strings.Trim(glob[i:], "*") == ""
 }
 
-// equal compares two non-empty strings, ignoring case if fold is set. It checks the last byte first, because most strings differ there, and that is
-// much faster than EqualFold.
+// equal compares two non-empty strings, ignoring case if fold is set. It checks the last byte
+// first, because most strings differ there, and that is much faster than EqualFold.
 func equal(a, b string, fold bool) bool {
 	if x, y := a[len(a)-1], b[len(b)-1]; x|y < utf8.RuneSelf && x|0x20 != y|0x20 {
 		return false

@@ -16,11 +16,13 @@ const (
 	maxTotal    = 32 * maxPath // bytes of all readings
 )
 
-// A step is one stage of path normalization. It lists alternative functions, of which each server applies one.
+// A step is one stage of path normalization. It lists alternative functions, of which each server
+// applies one.
 type step []func(path string) string
 
-// steps lists the transformations that a path may undergo on its way to a handler. The optional steps come both before and after decoding, because a
-// proxy may decode a path that the application then cleans, or the other way around.
+// steps lists the transformations that a path may undergo on its way to a handler. The optional
+// steps come both before and after decoding, because a proxy may decode a path that the application
+// then cleans, or the other way around.
 var steps = []step{
 	{keep, cutFragment, cutAtSemicolon},
 	{keep, dropLineBreaks},
@@ -96,13 +98,15 @@ func cutFragment(path string) string {
 	return path
 }
 
-// cutAtSemicolon treats a semicolon as the start of the query, as Fastify does with useSemicolonDelimiter.
+// cutAtSemicolon treats a semicolon as the start of the query, as Fastify does with
+// useSemicolonDelimiter.
 func cutAtSemicolon(path string) string {
 	path, _, _ = strings.Cut(cutFragment(path), ";")
 	return path
 }
 
-// cutAuthority turns //host/path into /path, as happens in an application that resolves the target against a base URL.
+// cutAuthority turns //host/path into /path, as happens in an application that resolves the target
+// against a base URL.
 func cutAuthority(path string) string {
 	if !strings.HasPrefix(path, "//") {
 		return path
@@ -132,13 +136,15 @@ func trimSegments(path string) string {
 	return mapSegments(path, func(segment string) string { return strings.TrimFunc(segment, isSpace) })
 }
 
-// trimEnd removes the white space after a path. For example, $ in Python's regular expressions also matches before a final line feed.
+// trimEnd removes the white space after a path. For example, $ in Python's regular expressions also
+// matches before a final line feed.
 func trimEnd(path string) string { return strings.TrimRightFunc(path, isSpace) }
 
 // isSpace reports whether the trim function of some common language removes r.
 func isSpace(r rune) bool { return r < ' ' || unicode.IsSpace(r) || r == '\uFEFF' }
 
-// decodeSegments decodes each segment separately, like a server that splits the path before decoding it. A slash within a segment stays %2F.
+// decodeSegments decodes each segment separately, like a server that splits the path before
+// decoding it. A slash within a segment stays %2F.
 func decodeSegments(path string) string {
 	if !strings.Contains(path, "%") {
 		return path

@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// maxValue is how many bytes of a host, or of all values of a header, query parameter or cookie, are matched against regular expressions.
-// With more, the clause is uncertain, so that a client cannot make matching expensive.
+// maxValue is how many bytes of a host, or of all values of a header, query parameter or cookie,
+// are matched against regular expressions. With more, the clause is uncertain, so that a client
+// cannot make matching expensive.
 const maxValue = 8192
 
 // expression is a compiled regular expression.
@@ -15,9 +16,10 @@ type expression struct {
 	source string
 	exact  *regexp.Regexp
 
-	// The field loose is a more permissive variant of the field exact. Text that matches only loose has the outcome uncertain. In loose, a dot
-	// matches a line feed, which a client could otherwise insert to evade the expression. For a path, it also ignores case; for a value, ^ and $ also
-	// match at a line feed. It is nil for a host.
+	// The field loose is a more permissive variant of the field exact. Text that matches only loose
+	// has the outcome uncertain. In loose, a dot matches a line feed, which a client could
+	// otherwise insert to evade the expression. For a path, it also ignores case; for a value, ^
+	// and $ also match at a line feed. It is nil for a host.
 	loose *regexp.Regexp
 }
 
@@ -52,8 +54,9 @@ func (c *clause) matchExpressions(text string) (o outcome) {
 
 var pathBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// matchPathExpressions matches one reading of a path, both with and without a trailing slash. A match that needs a slash which the request does not
-// have is only uncertain, or else the expression /$ would exempt every path.
+// matchPathExpressions matches one reading of a path, both with and without a trailing slash. A
+// match that needs a slash which the request does not have is only uncertain, or else the
+// expression /$ would exempt every path.
 func (c *clause) matchPathExpressions(segments []string, endsInSlash bool) (o outcome) {
 	buf := pathBuffers.Get().(*[]byte)
 	defer pathBuffers.Put(buf)
@@ -77,8 +80,8 @@ func (c *clause) matchPathExpressions(segments []string, endsInSlash bool) (o ou
 	return o
 }
 
-// endsInSlash reports whether the path has a trailing slash. It returns false for a path that comes from an AppView. That does no harm, because a
-// match of such a path is at most uncertain.
+// endsInSlash reports whether the path has a trailing slash. It returns false for a path that comes
+// from an AppView. That does no harm, because a match of such a path is at most uncertain.
 func (r *Request) endsInSlash() bool {
 	if r.Attributes == nil {
 		return false

@@ -9,28 +9,32 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
-// Attributes is what a front end knows about the HTTP request that is being limited. Method, Host and Target return "" if the attribute was
-// not supplied or is ambiguous.
+// Attributes is what a front end knows about the HTTP request that is being limited. Method, Host
+// and Target return "" if the attribute was not supplied or is ambiguous.
 type Attributes interface {
 	Method() string
 	Host() string   // as in the Host header
 	Target() string // as in the request line: not decoded, and possibly with a query
 
-	// Header returns the values of a header, given its canonical name. A header that is known to be absent has no values.
+	// Header returns the values of a header, given its canonical name. A header that is known to be
+	// absent has no values.
 	Header(name string) (values []string, known bool)
 }
 
-// AppView is implemented by Attributes that know how the application's framework sees the request, where that differs. Such a view can make a
-// clause uncertain, but never certain: it can satisfy a "when" condition, but cannot exempt a request through an "unless" condition.
+// AppView is implemented by Attributes that know how the application's framework sees the request,
+// where that differs. Such a view can make a clause uncertain, but never certain: it can satisfy a
+// "when" condition, but cannot exempt a request through an "unless" condition.
 type AppView interface {
 	AppHost() string // "": the same as Host
 	AppPaths() []string
 }
 
-// maxAppPaths is the maximum number of paths from an AppView that are matched. With more, they are treated as one unknown path.
+// maxAppPaths is the maximum number of paths from an AppView that are matched. With more, they are
+// treated as one unknown path.
 const maxAppPaths = 8
 
-// Request evaluates the rules of several limits on the same Attributes. It reads and parses each attribute when a rule first needs it.
+// Request evaluates the rules of several limits on the same Attributes. It reads and parses each
+// attribute when a rule first needs it.
 type Request struct {
 	Attributes Attributes
 
@@ -162,7 +166,8 @@ func isPlain(path string) bool {
 	return true
 }
 
-// pathOf returns the path of a request target, or "" if it has none or URL parsers disagree on where it is.
+// pathOf returns the path of a request target, or "" if it has none or URL parsers disagree on
+// where it is.
 func pathOf(target string) string {
 	path, _, _ := strings.Cut(target, "?")
 	if !strings.HasPrefix(path, "/") {
@@ -171,7 +176,8 @@ func pathOf(target string) string {
 	return path
 }
 
-// absolutePath returns the path of an HTTP URL without a query, or "" unless its authority is a plain host.
+// absolutePath returns the path of an HTTP URL without a query, or "" unless its authority is a
+// plain host.
 func absolutePath(url string) string {
 	scheme, rest, _ := strings.Cut(url, "://")
 	host, _, _ := strings.Cut(rest, "/")

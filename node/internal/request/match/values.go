@@ -7,9 +7,11 @@ import (
 	"github.com/openclaw/edge/node/internal/request/param"
 )
 
-// Described is implemented by Attributes that may come from a request description, in which middleware sends the node selected attributes by name.
-// For a description, Attribute returns the values of the named attribute. For any other request, it returns values only for a method, host or path
-// that has several conflicting ones; query parameters and cookies are then read from Target and the Cookie header.
+// Described is implemented by Attributes that may come from a request description, in which
+// middleware sends the node selected attributes by name. For a description, Attribute returns the
+// values of the named attribute. For any other request, it returns values only for a method, host
+// or path that has several conflicting ones; query parameters and cookies are then read from Target
+// and the Cookie header.
 type Described interface {
 	Attribute(name string) (values []string, described bool)
 }
@@ -21,8 +23,8 @@ func (r *Request) attribute(name string) (values []string, described bool) {
 	return nil, false
 }
 
-// tally combines the outcomes of a clause for all values that an application may read. The outcome is "yes" if all values match, "no" if none does,
-// and otherwise "uncertain".
+// tally combines the outcomes of a clause for all values that an application may read. The outcome
+// is "yes" if all values match, "no" if none does, and otherwise "uncertain".
 type tally struct {
 	*clause
 	seen, some, notAll bool
@@ -35,8 +37,8 @@ func (t *tally) add(o outcome) {
 	t.notAll = t.notAll || o != yes
 }
 
-// fits adds the length of a value to the total. If the clause has regular expressions and the total exceeds maxValue, it makes the result uncertain
-// and returns false.
+// fits adds the length of a value to the total. If the clause has regular expressions and the total
+// exceeds maxValue, it makes the result uncertain and returns false.
 func (t *tally) fits(value string) bool {
 	if t.length += len(value) + 1; t.expressions != nil && t.length > maxValue+1 {
 		t.add(uncertain)
@@ -45,8 +47,8 @@ func (t *tally) fits(value string) bool {
 	return true
 }
 
-// addUnlikely adds a value that few servers would read. The value can satisfy a "when" condition, but does not prevent an exemption by an "unless"
-// condition.
+// addUnlikely adds a value that few servers would read. The value can satisfy a "when" condition,
+// but does not prevent an exemption by an "unless" condition.
 func (t *tally) addUnlikely(value string) { t.some = t.some || t.matchValue(value) != no }
 
 func (t *tally) outcome() outcome {
@@ -58,8 +60,9 @@ func (t *tally) outcome() outcome {
 
 func (c *clause) requiresOnlyPresence() bool { return len(c.values)+len(c.expressions) == 0 }
 
-// matchValue matches one value. An empty value also stands for a missing one, because middleware's description of a request does not distinguish
-// them. An empty value never exempts a request, and never selects a limit that would then reject the request for lack of a key.
+// matchValue matches one value. An empty value also stands for a missing one, because middleware's
+// description of a request does not distinguish them. An empty value never exempts a request, and
+// never selects a limit that would then reject the request for lack of a key.
 func (c *clause) matchValue(value string) outcome {
 	switch {
 	case value == "" && c.isKey:
@@ -74,7 +77,8 @@ func (c *clause) matchValue(value string) outcome {
 	return c.matchExpressions(value)
 }
 
-// namesProtocol reports whether an Upgrade header offers one of the clause's values. Servers read it as a list, and ignore case.
+// namesProtocol reports whether an Upgrade header offers one of the clause's values. Servers read
+// it as a list, and ignore case.
 func (c *clause) namesProtocol(header string) bool {
 	for protocol := range strings.SplitSeq(header, ",") {
 		if slices.ContainsFunc(c.values, func(value string) bool { return strings.EqualFold(value, strings.TrimSpace(protocol)) }) {
@@ -98,7 +102,8 @@ func (c *clause) matchValues(values []string, known bool) outcome {
 	return t.outcome()
 }
 
-// matchSent matches a value of a query parameter or cookie that the request has. Applications disagree on whether an empty one is present.
+// matchSent matches a value of a query parameter or cookie that the request has. Applications
+// disagree on whether an empty one is present.
 func (c *clause) matchSent(value string) outcome {
 	if value == "" && c.requiresOnlyPresence() && !c.isKey {
 		return uncertain
@@ -134,8 +139,8 @@ func (c *clause) matchParameter(req *Request) outcome {
 	return c.matchCookies(headers)
 }
 
-// matchDescribed matches a query parameter or cookie in a request description. raw holds the undecoded pairs, which middleware sends only if their
-// spelling is unusual.
+// matchDescribed matches a query parameter or cookie in a request description. raw holds the
+// undecoded pairs, which middleware sends only if their spelling is unusual.
 func (c *clause) matchDescribed(decoded, raw []string) (o outcome) {
 	switch {
 	case raw == nil:
@@ -148,6 +153,7 @@ func (c *clause) matchDescribed(decoded, raw []string) (o outcome) {
 	if len(raw[0]) < param.MaxRaw {
 		return o
 	}
-	// The raw pairs were truncated at MaxRaw, so only a clause that merely requires presence can still be certain.
+	// The raw pairs were truncated at MaxRaw, so only a clause that merely requires presence can
+	// still be certain.
 	return outcomeOf(true, o == yes && c.requiresOnlyPresence() && c.matchValues(decoded, true) == yes)
 }

@@ -19,7 +19,8 @@ type described struct {
 
 func (d *described) Attribute(name string) ([]string, bool) { return d.form[name], true }
 
-// judgeParameter returns the outcomes of a condition for a query or a Cookie header, in a proxy check and through middleware.
+// judgeParameter returns the outcomes of a condition for a query or a Cookie header, in a proxy
+// check and through middleware.
 func judgeParameter(t *testing.T, c crdt.Condition, key, text string) (direct, middleware outcome) {
 	r := &http.Request{RequestURI: "/?" + text, Header: http.Header{"Cookie": strings.Split(text, "\n")}}
 	when, unless := Compile(&crdt.Definition{Key: key, When: []crdt.Condition{c}}), Compile(&crdt.Definition{Key: key, Unless: []crdt.Condition{c}})
@@ -118,8 +119,8 @@ func TestHostAndHeaderExpressions(t *testing.T) {
 	}
 }
 
-// A value that net/http would read is always selected, no other value is exempt, and a middleware description is never more certain than a proxy
-// check.
+// A value that net/http would read is always selected, no other value is exempt, and a middleware
+// description is never more certain than a proxy check.
 func FuzzParameters(f *testing.F) {
 	for _, seed := range []string{"q=a", "%71=%61&q", "b=1;q=a", `q="a"; Q[]=+`, "q=a#"} {
 		f.Add(seed)

@@ -6,7 +6,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// maxVariants is the maximum number of values of a method, host or target that are matched. With more, the attribute is unknown.
+// maxVariants is the maximum number of values of a method, host or target that are matched. With
+// more, the attribute is unknown.
 const maxVariants = 4
 
 // variant is one of several values that a request has for its method, host or target.
@@ -18,8 +19,9 @@ func (v variant) Target() string { return string(v) }
 
 func (variant) Header(string) (values []string, known bool) { return nil, false }
 
-// variantsOf returns one Request for each value of the attribute that f tests, or nil unless it has several values. That happens when a proxy repeats
-// a header, joins its values with commas, or passes through a client's alternative header that differs from its own.
+// variantsOf returns one Request for each value of the attribute that f tests, or nil unless it has
+// several values. That happens when a proxy repeats a header, joins its values with commas, or
+// passes through a client's alternative header that differs from its own.
 func (r *Request) variantsOf(f field) []Request {
 	var single, name string
 	switch f {

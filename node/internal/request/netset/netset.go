@@ -14,7 +14,8 @@ type Set []netip.Prefix
 // Truster is a request that can look for its trusted proxies in a Set.
 type Truster interface{ TrustAlso(proxies Set) }
 
-// Merge returns the shortest list of networks that has the same addresses as list, which it does not modify.
+// Merge returns the shortest list of networks that has the same addresses as list, which it does
+// not modify.
 func Merge(list []netip.Prefix) Set {
 	var merged Set
 	for _, network := range crdt.DisjointNetworks(list) {
@@ -46,7 +47,8 @@ func (s Set) Overlaps(network netip.Prefix) bool {
 	return i < len(s) && s[i].Overlaps(network) || i > 0 && s[i-1].Overlaps(network)
 }
 
-// search returns the index of the first network that does not start before a, and whether it starts at a.
+// search returns the index of the first network that does not start before a, and whether it starts
+// at a.
 func (s Set) search(a netip.Addr) (int, bool) {
 	return slices.BinarySearchFunc(s, a, func(network netip.Prefix, a netip.Addr) int { return network.Addr().Compare(a) })
 }

@@ -8,7 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// crowded draws networks that often touch or contain each other, also at both ends of the address space.
+// crowded draws networks that often touch or contain each other, also at both ends of the address
+// space.
 var crowded = rapid.Custom(func(t *rapid.T) netip.Prefix {
 	bytes := slices.Repeat([]byte{rapid.SampledFrom([]byte{0, 255}).Draw(t, "fill")}, rapid.SampledFrom([]int{4, 16}).Draw(t, "size"))
 	bytes[len(bytes)-1] ^= rapid.ByteMax(31).Draw(t, "last")

@@ -1,10 +1,12 @@
-// Package observed has the bodies of POST /v1/observe, with which callers report responses to the limits that count by status.
+// Package observed has the bodies of POST /v1/observe, with which callers report responses to the
+// limits that count by status.
 package observed
 
 // MaxBatch is the largest number of responses in a Batch.
 const MaxBatch = 1000
 
-// Batch is the body of a request that reports several responses. It may be empty, to learn Result.Limits.
+// Batch is the body of a request that reports several responses. It may be empty, to learn
+// Result.Limits.
 type Batch struct {
 	Responses []Response `json:"responses"`
 }
@@ -21,7 +23,8 @@ type Result struct {
 	Limits  []Limit `json:"limits,omitzero"` // only for a Batch
 }
 
-// Limit says what a limit needs to count a response. Attributes have their names in a description, such as path or header.user-agent.
+// Limit says what a limit needs to count a response. Attributes have their names in a description,
+// such as path or header.user-agent.
 type Limit struct {
 	Name       string   `json:"limit"`
 	Statuses   []string `json:"statuses"`

@@ -1,5 +1,6 @@
-// Package param finds the pairs of a query or a Cookie header that some application may read as a given parameter. Conditions interpret these
-// pairs, and middleware sends them to the node. The JavaScript and Python clients follow the same rules: see client/testdata/parameters.json.
+// Package param finds the pairs of a query or a Cookie header that some application may read as a
+// given parameter. Conditions interpret these pairs, and middleware sends them to the node. The
+// JavaScript and Python clients follow the same rules: see client/testdata/parameters.json.
 package param
 
 import (
@@ -14,11 +15,12 @@ const MaxRaw = 1024
 // maxPairs is the number of query pairs after which Node.js and PHP stop reading.
 const maxPairs = 1000
 
-// InQuery reports whether a pair of a query, which is the text between two &, may set the parameter. A semicolon or # may also end a pair.
+// InQuery reports whether a pair of a query, which is the text between two &, may set the
+// parameter. A semicolon or # may also end a pair.
 func InQuery(pair, name string) bool { return inPair(pair, name, ";#") }
 
-// InCookie reports whether a pair of a Cookie header, which is the text between two semicolons, may set the cookie. Some servers also split at
-// a comma or a space.
+// InCookie reports whether a pair of a Cookie header, which is the text between two semicolons, may
+// set the cookie. Some servers also split at a comma or a space.
 func InCookie(pair, name string) bool { return inPair(pair, name, ", \t") }
 
 func inPair(pair, name, separators string) bool {
@@ -40,8 +42,9 @@ func inPair(pair, name, separators string) bool {
 	}
 }
 
-// IsAlias reports whether some framework would read the undecoded key as name. ASP.NET ignores case; qs, Rack and PHP read q[], q[a] or [q] as q; PHP
-// reads a dot, a space or a bracket as an underscore; and several remove white space.
+// IsAlias reports whether some framework would read the undecoded key as name. ASP.NET ignores
+// case; qs, Rack and PHP read q[], q[a] or [q] as q; PHP reads a dot, a space or a bracket as an
+// underscore; and several remove white space.
 func IsAlias(key, name string) bool {
 	name = strings.TrimSuffix(name, "[]")
 	for matched := 0; key != ""; {
@@ -95,8 +98,8 @@ func Truncated(query string) bool {
 	return strings.Contains(query, "#") || strings.Count(query, "&") >= maxPairs
 }
 
-// RawQuery returns a query with only the pairs that may set the parameter. unusual is false if all of them are spelled plainly, so that their decoded
-// values are enough to evaluate a condition.
+// RawQuery returns a query with only the pairs that may set the parameter. unusual is false if all
+// of them are spelled plainly, so that their decoded values are enough to evaluate a condition.
 func RawQuery(query, name string) (raw string, unusual bool) {
 	var pairs []string
 	for pair := range strings.SplitSeq(query, "&") {

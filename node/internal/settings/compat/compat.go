@@ -1,9 +1,11 @@
-// Package compat lists what each compatibility level rejects. Other packages ask for a rule by name, and do not compare levels.
+// Package compat lists what each compatibility level rejects. Other packages ask for a rule by
+// name, and do not compare levels.
 package compat
 
 import "sync/atomic"
 
-// Rule is something that earlier releases accept, but that is usually a mistake. Its value is the lowest level that rejects it.
+// Rule is something that earlier releases accept, but that is usually a mistake. Its value is the
+// lowest level that rejects it.
 type Rule int
 
 // Latest is the highest level.

@@ -1,4 +1,5 @@
-// Package datachange finds the changes between two versions of the limits that can affect customer data.
+// Package datachange finds the changes between two versions of the limits that can affect customer
+// data.
 package datachange
 
 import (
@@ -14,7 +15,8 @@ import (
 
 const listOrphans = "List them with `openclaw-edge plan list --orphaned`"
 
-// Change is an edit that resets customer data, changes its meaning, or leaves it without a limit, key or plan to apply to.
+// Change is an edit that resets customer data, changes its meaning, or leaves it without a limit,
+// key or plan to apply to.
 type Change struct {
 	Warning string
 	Limit   string // "" for the removal of a key or a plan
@@ -116,7 +118,8 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	return changes
 }
 
-// sameKeyValues reports whether both limits derive the same bucket keys from a request, whatever the parts are called.
+// sameKeyValues reports whether both limits derive the same bucket keys from a request, whatever
+// the parts are called.
 func sameKeyValues(old, next *crdt.Definition) bool {
 	return slices.Equal(keyParts(old), keyParts(next))
 }
@@ -144,8 +147,8 @@ func kindOf(d *crdt.Definition) string {
 	return "refilling limit"
 }
 
-// displayedKind is like kindOf, but names sliding windows separately, for messages. kindOf does not distinguish them from token buckets, because an edit
-// from one to the other keeps the usage.
+// displayedKind is like kindOf, but names sliding windows separately, for messages. kindOf does not
+// distinguish them from token buckets, because an edit from one to the other keeps the usage.
 func displayedKind(d *crdt.Definition) string {
 	if d.Sliding > 0 {
 		return "sliding window"
@@ -153,7 +156,8 @@ func displayedKind(d *crdt.Definition) string {
 	return kindOf(d)
 }
 
-// lengthOf returns the length of a sliding window or of a fixed window that is a duration, and otherwise 0.
+// lengthOf returns the length of a sliding window or of a fixed window that is a duration, and
+// otherwise 0.
 func lengthOf(d *crdt.Definition) time.Duration { return cmp.Or(d.Sliding, d.Interval().Length()) }
 
 func windowOf(d *crdt.Definition) string {

@@ -14,7 +14,8 @@ type Inventory struct {
 	Plans  map[string]bool // with customers
 }
 
-// Affects reports whether the change concerns any of the data. A nil Inventory stands for unknown data, which every change may affect.
+// Affects reports whether the change concerns any of the data. A nil Inventory stands for unknown
+// data, which every change may affect.
 func (c Change) Affects(data *Inventory) bool {
 	if data == nil {
 		return true

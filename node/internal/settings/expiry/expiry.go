@@ -20,8 +20,8 @@ type Date struct {
 	lifetime time.Duration // scales the notice
 }
 
-// Of returns the date of the chain, and then that of the client CA, if there is one. texts is from config.TLS.Read.
-// The result is empty only if they do not load.
+// Of returns the date of the chain, and then that of the client CA, if there is one. texts is from
+// config.TLS.Read. The result is empty only if they do not load.
 func Of(texts [][]byte) []Date {
 	chain := parse(texts[0])
 	if len(chain) == 0 {
@@ -37,7 +37,8 @@ func Of(texts [][]byte) []Date {
 	return dates
 }
 
-// ofChain follows the issuers from the first certificate, and returns the earliest date. It ignores certificates that callers do not need.
+// ofChain follows the issuers from the first certificate, and returns the earliest date. It ignores
+// certificates that callers do not need.
 func ofChain(certs []*x509.Certificate) Date {
 	leaf := certs[0]
 	first := Date{leaf, "the TLS certificate", Lifetime(leaf)}
@@ -47,7 +48,8 @@ func ofChain(certs []*x509.Certificate) Date {
 			break
 		}
 		if issuer.NotAfter.Before(first.Cert.NotAfter) {
-			// Callers may have a newer version of a root or of a cross-signed certificate. They must, if it ended before the leaf began.
+			// Callers may have a newer version of a root or of a cross-signed certificate. They
+			// must, if it ended before the leaf began.
 			isSuperseded := (cert != leaf || isRoot(issuer)) && issuer.NotAfter.Before(leaf.NotBefore)
 			if isSuperseded || hasPublicIssuer(cert) {
 				break
@@ -99,7 +101,8 @@ type Notice struct {
 	IsUrgent bool
 }
 
-// Notices returns what to say about dates. A certificate that is renewed at two thirds of its life never gets a notice.
+// Notices returns what to say about dates. A certificate that is renewed at two thirds of its life
+// never gets a notice.
 func Notices(dates []Date, now time.Time) (notices []Notice) {
 	for _, d := range dates {
 		left := d.Cert.NotAfter.Sub(now)

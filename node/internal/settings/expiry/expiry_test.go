@@ -14,7 +14,8 @@ import (
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// issue returns a certificate that is valid between two days, counted from now. A name always has the same key.
+// issue returns a certificate that is valid between two days, counted from now. A name always has
+// the same key.
 func issue(t *testing.T, name, issuer string, from, to time.Duration) string {
 	t.Helper()
 	key := func(name string) ed25519.PrivateKey {

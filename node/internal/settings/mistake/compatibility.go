@@ -10,14 +10,17 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// ErrNoVoters is the error of a voter at compatibility level 2 that has a join list, but does not know the size of its cluster.
+// ErrNoVoters is the error of a voter at compatibility level 2 that has a join list, but does not
+// know the size of its cluster.
 var ErrNoVoters = errors.New("gossip.voters: missing, so this node would give up its vote whenever it stops; " +
 	"set it to the number of voting nodes in all regions, or pass --voters")
 
-// RemovedPlanInUse returns a Mistake for which Check rejects the file at path if it lacks a working plan that has customers, or may have some.
+// RemovedPlanInUse returns a Mistake for which Check rejects the file at path if it lacks a working
+// plan that has customers, or may have some.
 func RemovedPlanInUse(path string) Mistake { return Mistake{path, removedPlans{}} }
 
-// NeedsMajority reports whether a starting node can check the mistakes only once it has the limits and customers of a majority.
+// NeedsMajority reports whether a starting node can check the mistakes only once it has the limits
+// and customers of a majority.
 func NeedsMajority(mistakes []Mistake) bool {
 	return slices.ContainsFunc(mistakes, func(m Mistake) bool { _, ok := m.setting.(removedPlans); return ok })
 }

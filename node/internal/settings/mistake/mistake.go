@@ -1,4 +1,5 @@
-// Package mistake describes invalid values that the config parser ignores, and detects when ignoring one would replace a value that currently works.
+// Package mistake describes invalid values that the config parser ignores, and detects when
+// ignoring one would replace a value that currently works.
 package mistake
 
 import (
@@ -17,7 +18,8 @@ type Mistake struct {
 	setting Setting
 }
 
-// New returns a Mistake that affects setting. text is the message for the user, with the position in the file and advice.
+// New returns a Mistake that affects setting. text is the message for the user, with the position
+// in the file and advice.
 func New(text string, setting Setting) Mistake { return Mistake{text, setting} }
 
 // Working is what a config file is compared with.
@@ -26,7 +28,8 @@ type Working struct {
 	Assigned  func() map[string]int // returns the number of customers of each plan; nil: not known yet, so any plan may have some
 }
 
-// Check returns an error with one line for each mistake that would replace a working value. file holds the limits parsed from the new config.
+// Check returns an error with one line for each mistake that would replace a working value. file
+// holds the limits parsed from the new config.
 func Check(mistakes []Mistake, working Working, file *crdt.Set) error {
 	var all []error
 	for _, m := range mistakes {

@@ -6,8 +6,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// ReusedVersion returns a Mistake for which Check rejects the file at path if it has other limits under the working version. It is for a starting
-// member of a cluster, whose file would otherwise win or lose by its hash. A reload rejects such a file anyway.
+// ReusedVersion returns a Mistake for which Check rejects the file at path if it has other limits
+// under the working version. It is for a starting member of a cluster, whose file would otherwise
+// win or lose by its hash. A reload rejects such a file anyway.
 func ReusedVersion(path string) Mistake { return Mistake{path, reusedVersion{}} }
 
 type reusedVersion struct{}

@@ -15,8 +15,8 @@ import (
 	"github.com/openclaw/edge/node/internal/webhook"
 )
 
-// Applier hands the settings of a reloaded file to the parts of a node. A setting that a flag or a Go program has set stays until the file changes it.
-// It is not safe for concurrent use.
+// Applier hands the settings of a reloaded file to the parts of a node. A setting that a flag or a
+// Go program has set stays until the file changes it. It is not safe for concurrent use.
 type Applier struct {
 	Judge     *Judge
 	Gossip    *gossip.Gossip
@@ -34,8 +34,8 @@ type Applier struct {
 	Applied   config.Config // the file that the node goes by, except for limits and Envoy's rules
 }
 
-// Apply activates a file. Its gossip settings apply even if its version is outdated, as in a region that has not copied the newest limits yet, but
-// not if it is rejected for a mistake.
+// Apply activates a file. Its gossip settings apply even if its version is outdated, as in a region
+// that has not copied the newest limits yet, but not if it is rejected for a mistake.
 func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err error) {
 	if err := a.checkVoters(c); err != nil {
 		return nil, err
@@ -75,7 +75,8 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 	return warnings
 }
 
-// applyRatingsLimit applies a changed ratings.limit. Other nodes get the file's limits but not this setting, so it warns if theirs may be gone.
+// applyRatingsLimit applies a changed ratings.limit. Other nodes get the file's limits but not this
+// setting, so it warns if theirs may be gone.
 func (a *Applier) applyRatingsLimit(c *config.Config) (warnings []string) {
 	old := a.Applied.RatingsLimit
 	a.SetRatingsLimit(c.RatingsLimit)
@@ -119,7 +120,8 @@ func (a *Applier) rotateKeys(c *config.Config) error {
 	return nil
 }
 
-// applyVoters applies gossip.voters if the file has changed it, and returns a warning if a flag prevents that.
+// applyVoters applies gossip.voters if the file has changed it, and returns a warning if a flag
+// prevents that.
 func (a *Applier) applyVoters(c *config.Config) (warnings []string) {
 	started := a.Judge.Settings
 	changed := c.Voters != a.Applied.Voters
@@ -134,7 +136,8 @@ func (a *Applier) applyVoters(c *config.Config) (warnings []string) {
 	return warnings
 }
 
-// applyJoin applies gossip.join if the file has changed it, and returns a warning if the node does not follow the file.
+// applyJoin applies gossip.join if the file has changed it, and returns a warning if the node does
+// not follow the file.
 func (a *Applier) applyJoin(c *config.Config) (warnings []string) {
 	switch {
 	case slices.Equal(c.Join, a.Applied.Join):

@@ -1,4 +1,5 @@
-// Package reload judges a valid config file, and applies it to a running node. A start and a reload are judged by the same rule.
+// Package reload judges a valid config file, and applies it to a running node. A start and a reload
+// are judged by the same rule.
 //
 //	judge.go  the rule, and the last verdict
 //	start.go  when a starting node knows enough to apply the rule
@@ -30,7 +31,8 @@ type JudgeConfig struct {
 	Accepted    prometheus.Gauge // set to 0 while there is a Fault, and otherwise to 1
 }
 
-// Judge decides whether the limits of a config file may replace the working ones. The file's own compatibility level decides, not the active one.
+// Judge decides whether the limits of a config file may replace the working ones. The file's own
+// compatibility level decides, not the active one.
 type Judge struct {
 	JudgeConfig
 	fault atomic.Pointer[string] // nil: there is none
@@ -85,8 +87,8 @@ func (j *Judge) check(c *config.Config, force bool) (agreement.File, error) {
 	return file, j.Limits.CheckMistakes(file)
 }
 
-// checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this node has a majority. The other side of a
-// partition may have assigned any plan.
+// checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this
+// node has a majority. The other side of a partition may have assigned any plan.
 func (j *Judge) checkWithoutMajority(file agreement.File) error {
 	if len(file.Mistakes) == 0 || j.HasMajority() && j.HasAllData() {
 		return nil

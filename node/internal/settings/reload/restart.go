@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/config"
 )
 
-// NeedRestart returns the names of the settings in a file that differ from those that the node runs with.
+// NeedRestart returns the names of the settings in a file that differ from those that the node runs
+// with.
 func (a *Applier) NeedRestart(c *config.Config) (names []string) {
 	active := startupSettings(&a.Applied)
 	for name, value := range startupSettings(c) {
@@ -19,7 +20,8 @@ func (a *Applier) NeedRestart(c *config.Config) (names []string) {
 	return names
 }
 
-// startupSettings returns the settings that only a start applies. A reload can rotate gossip keys, but cannot add the first or remove the last.
+// startupSettings returns the settings that only a start applies. A reload can rotate gossip keys,
+// but cannot add the first or remove the last.
 func startupSettings(c *config.Config) map[string]any {
 	p := &c.Persist
 	return map[string]any{

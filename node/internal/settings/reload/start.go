@@ -16,11 +16,13 @@ const (
 	reviewEvery = 50 * time.Millisecond
 	// lateAfter is how long after catching up a node may lack a majority without counting as cut off.
 	lateAfter = time.Second
-	// settleTime is how long the nodes of a majority get to send their limits and customers. The initial sync has those of only one peer.
+	// settleTime is how long the nodes of a majority get to send their limits and customers. The
+	// initial sync has those of only one peer.
 	settleTime = 3 * time.Second
 )
 
-// start is the state of the verdict on the file that the node started with. Start, CaughtUp and then Run own it, in that order.
+// start is the state of the verdict on the file that the node started with. Start, CaughtUp and
+// then Run own it, in that order.
 type start struct {
 	caughtUp   chan struct{} // closed by CaughtUp
 	saved      *crdt.Set     // the limits of the previous run, or nil; never changed after Start
@@ -31,8 +33,9 @@ type start struct {
 	reported   *string   // the fault that report has stored
 }
 
-// Start puts the node's config file on trial (see package agreement) if it may replace working limits. It must be called before gossip runs. saved
-// holds the limits of the previous run, and before those that they had replaced. Either may be nil.
+// Start puts the node's config file on trial (see package agreement) if it may replace working
+// limits. It must be called before gossip runs. saved holds the limits of the previous run, and
+// before those that they had replaced. Either may be nil.
 func (j *Judge) Start(saved, before *crdt.Set) {
 	c, file := j.Settings, j.Limits.InForce()
 	j.start.saved = saved
@@ -50,7 +53,8 @@ func (j *Judge) Start(saved, before *crdt.Set) {
 	j.Limits.Start(mistakes, saved, before)
 }
 
-// CaughtUp is called once, when the node has loaded its customers, and before it is ready. A single node gets its verdict here.
+// CaughtUp is called once, when the node has loaded its customers, and before it is ready. A single
+// node gets its verdict here.
 func (j *Judge) CaughtUp() {
 	j.Limits.CaughtUp(j.Customers)
 	s, now := &j.start, time.Now()
@@ -81,7 +85,8 @@ func (j *Judge) Run(ctx context.Context) {
 	}
 }
 
-// review gives the verdict if the node knows enough. While it is cut off, it reports what a reload would.
+// review gives the verdict if the node knows enough. While it is cut off, it reports what a reload
+// would.
 func (j *Judge) review(now time.Time) {
 	s := &j.start
 	isPending, err := j.Limits.Verdict(false)
@@ -94,7 +99,8 @@ func (j *Judge) review(now time.Time) {
 	}
 }
 
-// isInformed reports whether the node has a majority's limits and, if needsCustomers is set, its customers.
+// isInformed reports whether the node has a majority's limits and, if needsCustomers is set, its
+// customers.
 func (j *Judge) isInformed(now time.Time, needsCustomers bool) bool {
 	s, v := &j.start, j.Limits.View()
 	if !j.HasMajority() {
@@ -110,13 +116,15 @@ func (j *Judge) isInformed(now time.Time, needsCustomers bool) bool {
 	case needsCustomers:
 		return now.Sub(s.unsyncedAt) >= settleTime
 	case v.AwaitsSync, v.Founded, s.cutOffAt.Sub(s.caughtUpAt) > lateAfter:
-		// Do not wait for the sync: a node that has caught up accepts no buckets from peers with older limits.
+		// Do not wait for the sync: a node that has caught up accepts no buckets from peers with
+		// older limits.
 		return now.Sub(s.cutOffAt) >= settleTime
 	}
 	return true // an ordinary start, whose sync has brought the cluster's limits
 }
 
-// WithholdsLimits reports whether the node lacks a majority, and enforces limits that it does not send to its peers yet.
+// WithholdsLimits reports whether the node lacks a majority, and enforces limits that it does not
+// send to its peers yet.
 func (j *Judge) WithholdsLimits() bool {
 	if j.HasMajority() || len(j.Limits.View().Members) <= 1 {
 		return false
@@ -125,7 +133,8 @@ func (j *Judge) WithholdsLimits() bool {
 	return sent == nil || j.Limits.InForce().Newer(sent)
 }
 
-// report shows a rejection like that of a reload, or withdraws it if err is nil. The fault of a reload is more recent, so it stays.
+// report shows a rejection like that of a reload, or withdraws it if err is nil. The fault of a
+// reload is more recent, so it stays.
 func (j *Judge) report(err error) {
 	s := &j.start
 	switch {

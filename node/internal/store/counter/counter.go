@@ -1,6 +1,7 @@
-// Package counter identifies the counter in which a limit records usage. A quota gets a new counter for each window, and some edits, such as a change of
-// the limit's kind, also start a new one. The limit keeps its name, but its usage, estimates and top-ups stay with the counter in which they were
-// recorded.
+// Package counter identifies the counter in which a limit records usage. A quota gets a new counter
+// for each window, and some edits, such as a change of the limit's kind, also start a new one. The
+// limit keeps its name, but its usage, estimates and top-ups stay with the counter in which they
+// were recorded.
 package counter
 
 import (
@@ -41,7 +42,8 @@ func Of(d *crdt.Definition, start time.Time) ID {
 	return ID{Kind: Quota, Window: crdt.Generation(start), Second: uint8(start.Second())}
 }
 
-// These are the results of ID.Code for counters that are not quotas. A quota's code is its ID.Window, which is always larger.
+// These are the results of ID.Code for counters that are not quotas. A quota's code is its
+// ID.Window, which is always larger.
 const (
 	concurrencyCode      = 1
 	firstTokenBucketCode = 2
@@ -72,8 +74,9 @@ func FromCode(code uint32) ID {
 	return ID{Kind: Quota, Window: code / crdt.Generations * crdt.Generations}
 }
 
-// Lineage returns a hash that stays the same from one window of a quota to the next, but changes with any edit that makes the limit start a new counter.
-// Lockouts store it, because they outlast windows. It is never 0.
+// Lineage returns a hash that stays the same from one window of a quota to the next, but changes
+// with any edit that makes the limit start a new counter. Lockouts store it, because they outlast
+// windows. It is never 0.
 func Lineage(d *crdt.Definition) uint32 {
 	var text string
 	switch id := Of(d, time.Time{}); id.Kind {
@@ -87,7 +90,8 @@ func Lineage(d *crdt.Definition) uint32 {
 	return uint32(xxhash.Sum64String(text)) | 1
 }
 
-// WindowAt returns the number (see crdt.Generation) that identifies a quota's window at a time, or 0 for any other limit and for nil.
+// WindowAt returns the number (see crdt.Generation) that identifies a quota's window at a time, or
+// 0 for any other limit and for nil.
 func WindowAt(d *crdt.Definition, at time.Time) uint32 {
 	if d == nil || d.PlanEntry || d.Window == crdt.NoWindow {
 		return 0

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// maxFile bounds the size of the file in bytes. It has room for two of the largest sets, and for maxRetired entries in each of the two lists.
+// maxFile bounds the size of the file in bytes. It has room for two of the largest sets, and for
+// maxRetired entries in each of the two lists.
 const maxFile = 8 << 20
 
 // file is the stored history, as JSON. Unknown fields are ignored.
@@ -40,8 +41,9 @@ func decode(raw []byte) (*crdt.Set, file, error) {
 	return set, f, nil
 }
 
-// Open reads the history of the previous run from path, where Save stores later changes. It must be called before Begin. An empty path keeps the
-// history in memory. A damaged file is logged and replaced.
+// Open reads the history of the previous run from path, where Save stores later changes. It must be
+// called before Begin. An empty path keeps the history in memory. A damaged file is logged and
+// replaced.
 func (h *History) Open(path string) {
 	if path == "" {
 		return
@@ -74,7 +76,8 @@ func (h *History) Unsaved() bool {
 	return h.unsaved != nil
 }
 
-// Save writes the last change, unless it is stored already. It logs the first of a series of failures. Only one goroutine may call it.
+// Save writes the last change, unless it is stored already. It logs the first of a series of
+// failures. Only one goroutine may call it.
 func (h *History) Save() error {
 	h.mu.Lock()
 	path, content := h.path, h.unsaved

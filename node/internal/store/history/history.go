@@ -1,5 +1,6 @@
-// Package history remembers which limits a node applied before, also across restarts. It warns of changes that affect customer data, and knows which
-// amount a limit counted when a reservation that is still open was made.
+// Package history remembers which limits a node applied before, also across restarts. It warns of
+// changes that affect customer data, and knows which amount a limit counted when a reservation that
+// is still open was made.
 //
 //	history.go  changes of the limits
 //	topups.go   which top-ups a change sets aside
@@ -18,8 +19,8 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/datachange"
 )
 
-// maxRetired bounds the remembered changes of what limits count. They are not dropped by age, because renewals can keep a reservation open for any
-// length of time.
+// maxRetired bounds the remembered changes of what limits count. They are not dropped by age,
+// because renewals can keep a reservation open for any length of time.
 const maxRetired = 2 * crdt.MaxLimits
 
 // History is safe for concurrent use.
@@ -27,9 +28,11 @@ type History struct {
 	log *slog.Logger
 	now func() time.Time
 
-	// Grantees returns the keys that have a top-up in a window of a limit. It may be nil, and must be set before Begin.
+	// Grantees returns the keys that have a top-up in a window of a limit. It may be nil, and must
+	// be set before Begin.
 	Grantees func(limit string, window uint32) []string
-	// Inventory returns what else has customer data, or nil if that is unknown. It may be nil, and must be set before Begin.
+	// Inventory returns what else has customer data, or nil if that is unknown. It may be nil, and
+	// must be set before Begin.
 	Inventory func() *datachange.Inventory
 
 	failing bool // the last write failed; only Save uses this field
@@ -50,7 +53,8 @@ type History struct {
 	zones    map[string]*time.Location
 }
 
-// retired records what a limit counted before a config change: requests, a named amount or running calls.
+// retired records what a limit counted before a config change: requests, a named amount or running
+// calls.
 type retired struct {
 	Limit    string `json:"limit"`
 	Amount   string `json:"counts,omitempty"`
@@ -61,7 +65,8 @@ type retired struct {
 // New returns an empty History. now must be the clock by which reservations are made.
 func New(log *slog.Logger, now func() time.Time) *History { return &History{log: log, now: now} }
 
-// Previous returns the last limits of the previous run, and those that they replaced. Each is nil if it is unknown.
+// Previous returns the last limits of the previous run, and those that they replaced. Each is nil
+// if it is unknown.
 func (h *History) Previous() (last, before *crdt.Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,12 +76,14 @@ func (h *History) Previous() (last, before *crdt.Set) {
 // Applied records that a set has become active.
 func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) }
 
-// Begin compares the active set with that of the previous run, and from then on each set with the one before it. Call it once the node has caught up
-// with its peers: until then, the node may apply an outdated config file that the cluster's limits are about to replace.
+// Begin compares the active set with that of the previous run, and from then on each set with the
+// one before it. Call it once the node has caught up with its peers: until then, the node may apply
+// an outdated config file that the cluster's limits are about to replace.
 func (h *History) Begin() { h.update(func() { h.begun = true }) }
 
-// update calls change under the lock. If the active set has changed, it logs the warnings, and queues the set for Save.
-// It runs on the goroutines of gossip and refill, so it must not touch the disk.
+// update calls change under the lock. If the active set has changed, it logs the warnings, and
+// queues the set for Save. It runs on the goroutines of gossip and refill, so it must not touch the
+// disk.
 func (h *History) update(change func()) {
 	h.mu.Lock()
 	change()
@@ -105,7 +112,8 @@ func (h *History) update(change func()) {
 	}
 }
 
-// warn logs the warnings of a change, and keeps them for TakeWarnings. The caller must not hold mu, because Inventory locks parts that call History.
+// warn logs the warnings of a change, and keeps them for TakeWarnings. The caller must not hold mu,
+// because Inventory locks parts that call History.
 func (h *History) warn(before, after *crdt.Set) {
 	warnings := append(h.dataWarnings(before, after), h.topUpWarnings(before, after)...)
 	h.mu.Lock()
@@ -131,7 +139,8 @@ func (h *History) dataWarnings(before, after *crdt.Set) (warnings []string) {
 	return warnings
 }
 
-// appendRetired appends what a former limit counted, unless the current set counts the same. Caller holds mu.
+// appendRetired appends what a former limit counted, unless the current set counts the same. Caller
+// holds mu.
 func (h *History) appendRetired(list []retired, old *crdt.Definition) []retired {
 	if d := h.current.Find(old.Name); old.PlanEntry || d != nil && d.Amount == old.Amount && d.InFlight == old.InFlight {
 		return list
@@ -139,8 +148,9 @@ func (h *History) appendRetired(list []retired, old *crdt.Definition) []retired 
 	return append(list, retired{Limit: old.Name, Amount: old.Amount, InFlight: old.InFlight, Until: h.now().Unix()})
 }
 
-// TakeWarnings returns the warnings of the last change, and forgets them. They are kept for the response to an operator's reload, because the file
-// watcher has often applied the change just before that request.
+// TakeWarnings returns the warnings of the last change, and forgets them. They are kept for the
+// response to an operator's reload, because the file watcher has often applied the change just
+// before that request.
 func (h *History) TakeWarnings() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -149,8 +159,8 @@ func (h *History) TakeWarnings() []string {
 	return warnings
 }
 
-// CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they have not changed since. If they changed within that
-// second, it returns each version, oldest first.
+// CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they
+// have not changed since. If they changed within that second, it returns each version, oldest first.
 func (h *History) CountedAt(limit string, second int64) (all []crdt.Settings) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

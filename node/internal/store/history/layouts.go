@@ -8,11 +8,13 @@ import (
 	"github.com/openclaw/edge/node/internal/store/counter"
 )
 
-// A settlement has to find the bucket that holds its reservation's estimate, even if the limit was edited in between. A reservation records that
-// bucket's kind and window (see package counter), but only the minute in which the window started, and reservations of older releases record only
-// when they were made. This file derives the missing information from the times at which limits were edited.
+// A settlement has to find the bucket that holds its reservation's estimate, even if the limit was
+// edited in between. A reservation records that bucket's kind and window (see package counter), but
+// only the minute in which the window started, and reservations of older releases record only when
+// they were made. This file derives the missing information from the times at which limits were edited.
 
-// layout is the stored form of the settings that determine which buckets a limit counts in: its kind, partition policy and window.
+// layout is the stored form of the settings that determine which buckets a limit counts in: its
+// kind, partition policy and window.
 type layout struct {
 	InFlight bool          `json:"in_flight,omitempty"`
 	Policy   crdt.Policy   `json:"on_partition,omitempty"` // of a token bucket, including a sliding window or one shorter than a minute
@@ -40,7 +42,8 @@ type edit struct {
 	At int64 `json:"at_ms"` // Unix milliseconds; always later than the edits of earlier config changes
 }
 
-// noteEdits records the old layout of each limit that the current set has removed, or has given another layout. Caller holds mu.
+// noteEdits records the old layout of each limit that the current set has removed, or has given
+// another layout. Caller holds mu.
 func (h *History) noteEdits(before *crdt.Set) {
 	at := max(h.now().UnixMilli(), h.editedAt.Load()+1)
 	for i := range before.Limits {
@@ -53,13 +56,14 @@ func (h *History) noteEdits(before *crdt.Set) {
 	h.edits = slices.Delete(h.edits, 0, max(0, len(h.edits)-maxRetired))
 }
 
-// EditedAt returns when a limit's kind, window or refill clock last changed, in Unix milliseconds, or 0. Once Begin has been called, IsSetAside
-// returns false for any later time.
+// EditedAt returns when a limit's kind, window or refill clock last changed, in Unix milliseconds,
+// or 0. Once Begin has been called, IsSetAside returns false for any later time.
 func (h *History) EditedAt() int64 { return h.editedAt.Load() }
 
-// IsSetAside reports whether a limit now counts in other buckets than it did at a time in Unix milliseconds. For a quota, the parameter start is the
-// start of the window to compare with, which is its present or its previous one. An edit in the same millisecond as the given time counts as having
-// come after it.
+// IsSetAside reports whether a limit now counts in other buckets than it did at a time in Unix
+// milliseconds. For a quota, the parameter start is the start of the window to compare with, which
+// is its present or its previous one. An edit in the same millisecond as the given time counts as
+// having come after it.
 func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,8 +81,8 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	return h.windowOf(was, at) != crdt.Generation(start) // like a bucket, this compares only the minute of the start
 }
 
-// WindowAt returns the number (see crdt.Generation) that identifies the window in which a limit counted at a time in Unix milliseconds, or 0 if it
-// was not a quota.
+// WindowAt returns the number (see crdt.Generation) that identifies the window in which a limit
+// counted at a time in Unix milliseconds, or 0 if it was not a quota.
 func (h *History) WindowAt(limit string, at int64) uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -96,9 +100,11 @@ func (h *History) inForceAt(limit string, at int64) layout {
 	return was
 }
 
-// TookOver compares two windows of a limit: the one in which it counted at a time in Unix milliseconds, and the one that begins at start. The result
-// sibling is true if they began in the same minute, and are not one bucket: they began in different seconds, or the usage of the first has lapsed.
-// The result merged is true if they do share their usage, because an edit switched from one to the other while both windows were open.
+// TookOver compares two windows of a limit: the one in which it counted at a time in Unix
+// milliseconds, and the one that begins at start. The result sibling is true if they began in the
+// same minute, and are not one bucket: they began in different seconds, or the usage of the first
+// has lapsed. The result merged is true if they do share their usage, because an edit switched from
+// one to the other while both windows were open.
 func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sibling bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -123,15 +129,17 @@ func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sib
 	return hadOwn && hadOther, true
 }
 
-// hasLapsed reports whether a window's usage has been discarded. That of a day or longer outlasts its window. Caller holds mu.
+// hasLapsed reports whether a window's usage has been discarded. That of a day or longer outlasts
+// its window. Caller holds mu.
 func (h *History) hasLapsed(limit string, began, end time.Time) bool {
 	const shortestDay = 23 * time.Hour
 	until, _ := h.keptUntil(limit, began, end)
 	return until.Sub(began) < shortestDay && !h.now().Before(until)
 }
 
-// KeptUntil returns until when the usage of a limit's window can count. That is the window's end, unless an edit before then has switched from or to a
-// longer window that began in the same minute. In that case, editedAt is the time of that edit.
+// KeptUntil returns until when the usage of a limit's window can count. That is the window's end,
+// unless an edit before then has switched from or to a longer window that began in the same minute.
+// In that case, editedAt is the time of that edit.
 func (h *History) KeptUntil(limit string, began, end time.Time) (until, editedAt time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -161,7 +169,8 @@ func (h *History) windowOf(l layout, at int64) uint32 {
 	return 0
 }
 
-// around returns the window of a layout at a time, or zero times if it is not a quota's or its time zone is unknown. Caller holds mu.
+// around returns the window of a layout at a time, or zero times if it is not a quota's or its time
+// zone is unknown. Caller holds mu.
 func (h *History) around(l layout, at int64) (start, end time.Time) {
 	window, zone := crdt.Interval{Window: l.Window}, h.zone(l.Zone)
 	if l.Window == crdt.Custom {
@@ -173,7 +182,8 @@ func (h *History) around(l layout, at int64) (start, end time.Time) {
 	return window.Around(time.UnixMilli(at), zone)
 }
 
-// layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller holds mu.
+// layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller
+// holds mu.
 func (h *History) layoutAt(limit string, at int64) (was layout, changed bool) {
 	for _, e := range h.edits {
 		if e.Limit == limit && e.At >= at {

@@ -7,8 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/store/counter"
 )
 
-// topUpWarnings returns one message for each limit whose present top-ups stop applying because of a config change. If the change reverts an earlier
-// edit, these are the top-ups that were bought since that edit.
+// topUpWarnings returns one message for each limit whose present top-ups stop applying because of a
+// config change. If the change reverts an earlier edit, these are the top-ups that were bought
+// since that edit.
 func (h *History) topUpWarnings(before, after *crdt.Set) (warnings []string) {
 	now := h.now()
 	for i := range before.Limits {

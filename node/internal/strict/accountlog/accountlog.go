@@ -1,5 +1,5 @@
-// Package accountlog sends account writes through the log of strict limits: the top-ups and revocations of strict quotas, and the writes whose
-// caller asks for a majority. See DESIGN.md.
+// Package accountlog sends account writes through the log of strict limits: the top-ups and
+// revocations of strict quotas, and the writes whose caller asks for a majority. See DESIGN.md.
 package accountlog
 
 import (
@@ -58,7 +58,8 @@ func (l *Log) Merge(b durable.Batch) error {
 var errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 	Detail: "this quota is strict, and this node reaches no leader that can decide; nothing was changed; retry, or use another node"}
 
-// WriteGrant implements account.Log. It resends a request only if the leader is known not to have executed it.
+// WriteGrant implements account.Log. It resends a request only if the leader is known not to have
+// executed it.
 func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Committed, error) {
 	for end := time.Now().Add(strict.Deadline); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(retryAfter) {
 		set := l.Accounts.Limiter.InForce()
@@ -87,8 +88,8 @@ func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Com
 	return account.Committed{}, errNoLeader
 }
 
-// mergeRecord merges a committed grant into this node's state, so that the response can show the grant even if its log entry has not been
-// applied here yet.
+// mergeRecord merges a committed grant into this node's state, so that the response can show the
+// grant even if its log entry has not been applied here yet.
 func (l *Log) mergeRecord(record []byte) error {
 	if len(record) == 0 { // the customer has just been erased
 		return nil
@@ -96,7 +97,8 @@ func (l *Log) mergeRecord(record []byte) error {
 	return l.Merge(durable.Batch{Kind: account.RecordsKind, Data: record})
 }
 
-// send executes a request if this node is the leader, and otherwise forwards it to the next node on the route.
+// send executes a request if this node is the leader, and otherwise forwards it to the next node on
+// the route.
 func (l *Log) send(ctx context.Context, route group.Route, req *request) response {
 	if route.Way == group.Local {
 		return l.execute(req)
@@ -124,7 +126,8 @@ const (
 	maxRecent   = 100_000
 )
 
-// Answer executes a peer's request, or relays it to the leader. If gossip delivers a request twice, both deliveries get the same response.
+// Answer executes a peer's request, or relays it to the leader. If gossip delivers a request twice,
+// both deliveries get the same response.
 func (l *Log) Answer(encoded []byte) ([]byte, error) {
 	req, err := decodeRequest(encoded)
 	if err != nil {
@@ -148,7 +151,8 @@ type answer struct {
 	encoded []byte
 }
 
-// remember returns the answer for a nonce, and creates it on the first delivery. It returns nil if maxRecent answers are already stored.
+// remember returns the answer for a nonce, and creates it on the first delivery. It returns nil if
+// maxRecent answers are already stored.
 func (l *Log) remember(nonce uint64) (a *answer, isFirst bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

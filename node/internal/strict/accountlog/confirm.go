@@ -30,8 +30,8 @@ func (l *Log) Confirm(ctx context.Context, batches []durable.Batch) bool {
 	return true
 }
 
-// reachesMajority sends a write to the voters and reports whether a majority of them has it. The write's original receipt cannot show this,
-// because it also counts members without a vote.
+// reachesMajority sends a write to the voters and reports whether a majority of them has it. The
+// write's original receipt cannot show this, because it also counts members without a vote.
 func (l *Log) reachesMajority(ctx context.Context, batches []durable.Batch) bool {
 	votes := l.Strict.Refill.State.Load()
 	have := l.sendTo(ctx, batches, func(m gossip.Member) bool { return votes.HasVote(m.Node) })

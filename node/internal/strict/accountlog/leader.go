@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/strict"
 )
 
-// execute decides a request on the Raft leader. It commits the result only in the Raft term that the request names.
+// execute decides a request on the Raft leader. It commits the result only in the Raft term that
+// the request names.
 func (l *Log) execute(req *request) response {
 	name := ledger.GrantName{Limit: req.Limit, Key: req.Key, ID: req.ID}
 	if !l.lock(name) {
@@ -21,7 +22,8 @@ func (l *Log) execute(req *request) response {
 	}
 	defer l.unlock(name)
 
-	// Committing an empty entry proves that this node is still the leader, and that it has applied any earlier write whose outcome was in doubt.
+	// Committing an empty entry proves that this node is still the leader, and that it has applied
+	// any earlier write whose outcome was in doubt.
 	if !l.Strict.CommitIn(req.term, nil) {
 		return response{outcome: notExecuted}
 	}
@@ -48,7 +50,8 @@ func (l *Log) execute(req *request) response {
 	return response{outcome: notExecuted} // the limits have changed
 }
 
-// lock acquires the lock for one grant. It returns false if other writes to that grant hold it for longer than strict.Deadline.
+// lock acquires the lock for one grant. It returns false if other writes to that grant hold it for
+// longer than strict.Deadline.
 func (l *Log) lock(name ledger.GrantName) bool {
 	timeout := time.After(strict.Deadline)
 	for {

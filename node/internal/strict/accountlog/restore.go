@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// CommitGrants commits this node's top-ups of strict quotas to the log. It is called after a restore, because the leader would otherwise
-// decide requests without those top-ups until gossip delivers them.
+// CommitGrants commits this node's top-ups of strict quotas to the log. It is called after a
+// restore, because the leader would otherwise decide requests without those top-ups until gossip
+// delivers them.
 func CommitGrants(ctx context.Context, s *strict.Service, customers *plan.Customers) {
 	var pages [][]byte
 	var packer ledger.Packer

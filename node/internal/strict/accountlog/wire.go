@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
-// Requests and responses have the following fields, encoded with package codec. Later versions may append fields.
+// Requests and responses have the following fields, encoded with package codec. Later versions may
+// append fields.
 //
 //	request   nonce, log, term, hash of the limits, limit, key, ID, tokens, flags
 //	response  outcome, and then if committed: tokens, debt paid, flags, record

@@ -1,4 +1,5 @@
-// Package codec reads and writes the varints and byte strings of the messages and files of strict limits.
+// Package codec reads and writes the varints and byte strings of the messages and files of strict
+// limits.
 package codec
 
 import (
@@ -52,8 +53,9 @@ func (w Writer) Flags(values ...*bool) Writer {
 	return w.Uint(bits)
 }
 
-// Reader decodes what a Writer has encoded. After a malformed value, its methods return zero values and Err returns ErrMalformed. Bytes
-// after the last value are ignored, so that later versions can add fields.
+// Reader decodes what a Writer has encoded. After a malformed value, its methods return zero values
+// and Err returns ErrMalformed. Bytes after the last value are ignored, so that later versions can
+// add fields.
 type Reader struct {
 	b   []byte
 	err error

@@ -1,6 +1,7 @@
-// Package founding decides when and how to create (found) a Raft log: the first log of a cluster, a replacement for a log that has lost its
-// majority, or a successor to the logs of two clusters that have come into contact. It has no I/O, clock, lock or goroutine. Package group
-// exchanges the statuses and carries out the steps. DESIGN.md explains the rules.
+// Package founding decides when and how to create (found) a Raft log: the first log of a cluster, a
+// replacement for a log that has lost its majority, or a successor to the logs of two clusters that
+// have come into contact. It has no I/O, clock, lock or goroutine. Package group exchanges the
+// statuses and carries out the steps. DESIGN.md explains the rules.
 //
 //	log.go       ballots, logs and their descent
 //	saved.go     the durable state of a node, and its transitions
@@ -11,8 +12,8 @@ package founding
 
 import "slices"
 
-// Status is the state that a node reports to its peers. It shows that the node has accepted a proposal for a new log (has sealed) only after the node's
-// replica of the old log has stopped.
+// Status is the state that a node reports to its peers. It shows that the node has accepted a
+// proposal for a new log (has sealed) only after the node's replica of the old log has stopped.
 type Status struct {
 	Saved
 	Last    Position  // the replica's last entry; may be zero while Led is true
@@ -77,7 +78,8 @@ const (
 	Join           // copy the state of Step.Sources, sync it, and call Saved.Join
 )
 
-// Step is what a node does next. Saved.CanJoin must still hold when a Merge or a Join has finished copying.
+// Step is what a node does next. Saved.CanJoin must still hold when a Merge or a Join has finished
+// copying.
 type Step struct {
 	Action  Action
 	Log     Log
@@ -104,7 +106,8 @@ func (v *View) Next() Step {
 	return Step{}
 }
 
-// IsFit returns the value of Status.Fit: a new log is needed, and this node reaches enough members to found it.
+// IsFit returns the value of Status.Fit: a new log is needed, and this node reaches enough members
+// to found it.
 func (v *View) IsFit() bool {
 	if !v.Eligible || !v.Self.canVote() {
 		return false
@@ -113,7 +116,8 @@ func (v *View) IsFit() bool {
 	return s.needsNewLog() && s.isQuorum()
 }
 
-// Attends computes Status.Attends. It reports whether this node has accepted the highest proposal for a new log that a reachable member is founding.
+// Attends computes Status.Attends. It reports whether this node has accepted the highest proposal
+// for a new log that a reachable member is founding.
 func (v *View) Attends() bool {
 	proposal := v.highestProposal()
 	return proposal.Exists() && proposal.Ballot == v.Self.Status.Seal().Ballot
@@ -135,7 +139,8 @@ func (v *View) lacksMember(name string) bool {
 
 func (m Member) isReachable() bool { return m.Status != nil }
 
-// canSeal reports whether a reachable member has to accept the proposal for a new log, and stop its replica. Only a non-voter without a log need not.
+// canSeal reports whether a reachable member has to accept the proposal for a new log, and stop its
+// replica. Only a non-voter without a log need not.
 func (m Member) canSeal() bool { return !m.NonVoter || m.Status.Log.Exists() }
 
 // canVote reports whether a member can be an initial voter.
@@ -155,8 +160,9 @@ func (v *View) highestProposal() (highest Log) {
 	return highest
 }
 
-// isFirst reports whether this node is the one to propose a new log: the first member by name whose Status.Fit is set. It returns false while any
-// reachable member is still in contact with a founder, so that one broken link does not cause competing proposals.
+// isFirst reports whether this node is the one to propose a new log: the first member by name whose
+// Status.Fit is set. It returns false while any reachable member is still in contact with a
+// founder, so that one broken link does not cause competing proposals.
 func (v *View) isFirst() bool {
 	if slices.ContainsFunc(v.Members, func(m Member) bool { return m.isReachable() && m.Status.Attends }) {
 		return false
@@ -165,8 +171,8 @@ func (v *View) isFirst() bool {
 	return v.Members[first].Name == v.Self.Name
 }
 
-// joinSource returns a peer whose log this node should join. A node that joins as a learner gives up its Raft ID and its replica, so it
-// joins only through a peer that has a leader.
+// joinSource returns a peer whose log this node should join. A node that joins as a learner gives
+// up its Raft ID and its replica, so it joins only through a peer that has a leader.
 func (v *View) joinSource() (source Member, ok bool) {
 	own := v.Self.Status
 	if v.Self.NonVoter || own.Leaving || own.Failing {
@@ -221,8 +227,9 @@ func (v *View) proposal() Log {
 	return l
 }
 
-// continueFounding returns the next step of a node that has proposed a new log. It waits until a quorum and all proposed voters have accepted the proposal
-// (sealed), and then merges their state. It abandons the proposal if the reachable members no longer support it.
+// continueFounding returns the next step of a node that has proposed a new log. It waits until a
+// quorum and all proposed voters have accepted the proposal (sealed), and then merges their state.
+// It abandons the proposal if the reachable members no longer support it.
 func (v *View) continueFounding() Step {
 	l := v.Self.Status.Seal()
 	reachable := v.survey(Member.isReachable)

@@ -59,7 +59,8 @@ func (c *cluster) next() Step {
 	return c.Next()
 }
 
-// propose makes the first member propose a log. That member and those named in the parameter accept the proposal.
+// propose makes the first member propose a log. That member and those named in the parameter accept
+// the proposal.
 func (c *cluster) propose(sealing string) *cluster {
 	l := c.proposal()
 	c.Self.Status.Founding = true

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// MaxOrigins is the maximum length of Log.Origins. Dropping an origin is safe: at worst, a long-absent node that knows only that origin is taken for
-// another cluster when it returns, and a new log is created unnecessarily.
+// MaxOrigins is the maximum length of Log.Origins. Dropping an origin is safe: at worst, a
+// long-absent node that knows only that origin is taken for another cluster when it returns, and a
+// new log is created unnecessarily.
 const MaxOrigins = 16
 
 // Ballot orders attempts to found a log, and identifies the log that results.
@@ -38,8 +39,8 @@ type Log struct {
 // Exists reports whether l is not the zero value.
 func (l Log) Exists() bool { return l.Ballot != Ballot{} }
 
-// Covers reports whether l is o or a successor of o. Ballots are compared only if the logs share an origin, because those of unrelated
-// clusters are independent.
+// Covers reports whether l is o or a successor of o. Ballots are compared only if the logs share an
+// origin, because those of unrelated clusters are independent.
 func (l Log) Covers(o Log) bool {
 	return !o.Exists() || l.isRelated(o) && l.Ballot.Compare(o.Ballot) >= 0
 }

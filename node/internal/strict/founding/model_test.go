@@ -8,9 +8,10 @@ import (
 	"testing"
 )
 
-// The model has three nodes. For each step, a node may see any status that a peer has ever had, or none, which covers lost, delayed and
-// reordered messages. It may propose whenever it reaches a quorum, so no timeout matters. Raft is taken to be correct: an entry is committed
-// on any majority of the replicas that run.
+// The model has three nodes. For each step, a node may see any status that a peer has ever had, or
+// none, which covers lost, delayed and reordered messages. It may propose whenever it reaches a
+// quorum, so no timeout matters. Raft is taken to be correct: an entry is committed on any majority
+// of the replicas that run.
 
 var modelNames = [3]string{"a", "b", "c"}
 
@@ -74,7 +75,8 @@ func (c *checker) set(w *world, i int, s Status) {
 	n.status, n.history = index, string(slices.Compact(history))
 }
 
-// prune drops the past statuses that can no longer cause a step. After the last proposal, only statuses with seals or new logs can.
+// prune drops the past statuses that can no longer cause a step. After the last proposal, only
+// statuses with seals or new logs can.
 func (c *checker) prune(w *world) {
 	for i := range w.nodes {
 		n := &w.nodes[i]
@@ -118,7 +120,8 @@ func (c *checker) fail(why string) {
 
 func writerOf(i int, run uint8) uint64 { return uint64(10*(i+1)) + uint64(run) }
 
-// stepsOf returns the steps that node i may take when it sees the statuses with the indexes in seen. Index 0 means that a node is unreachable.
+// stepsOf returns the steps that node i may take when it sees the statuses with the indexes in
+// seen. Index 0 means that a node is unreachable.
 func (c *checker) stepsOf(i int, seen [3]int) []Step {
 	key := [4]int{seen[0], seen[1], seen[2], i}
 	if steps, ok := c.steps[key]; ok {
@@ -172,7 +175,8 @@ func (c *checker) take(w world, i int, step Step) {
 	c.visit(w)
 }
 
-// collect copies state, and returns false if a source has lost its disk since the status that the step relies on.
+// collect copies state, and returns false if a source has lost its disk since the status that the
+// step relies on.
 func (w *world) collect(i int, step Step) bool {
 	for _, m := range step.Latest {
 		n := &w.nodes[slices.Index(modelNames[:], m.Name)]
@@ -210,7 +214,8 @@ func (c *checker) runs(w *world, i, log int) bool {
 	return s.Runs() && s.Log.Ballot == w.logs[log].ballot
 }
 
-// useLog commits a decision, or a change of voters, on some nodes. A log always has two voters or three, so any two are a majority.
+// useLog commits a decision, or a change of voters, on some nodes. A log always has two voters or
+// three, so any two are a majority.
 func (c *checker) useLog(w world, log int, nodes []int) {
 	l, own := w.logs[log], decisions(1<<log)
 	for _, i := range nodes {

@@ -2,8 +2,9 @@ package founding
 
 import "slices"
 
-// isQuorum reports whether the surveyed members are enough to create a new log: no earlier log can commit once they have stopped their replicas, and their
-// data includes every decision that still exists.
+// isQuorum reports whether the surveyed members are enough to create a new log: no earlier log can
+// commit once they have stopped their replicas, and their data includes every decision that still
+// exists.
 func (s *survey) isQuorum() bool {
 	voting := without(s.view.Members, func(m Member) bool { return !m.Votes })
 	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) {
@@ -13,17 +14,19 @@ func (s *survey) isQuorum() bool {
 	return knowsDecisions && s.hasMajority(s.configs) || s.hasEveryone()
 }
 
-// hasMajority reports whether more than half of each set of voters still has its data and a working disk; see isIntact.
+// hasMajority reports whether more than half of each set of voters still has its data and a working
+// disk; see isIntact.
 func (s *survey) hasMajority(configs [][]Voter) bool {
 	return !slices.ContainsFunc(configs, func(voters []Voter) bool { return !isMajority(voters, s.isIntact) })
 }
 
-// hasEveryone is the fallback rule for creating a new Raft log when a majority of the old log's voters no longer have their data. Any single member may
-// then hold the only copy of a decision, so it reports whether every such member is present. It goes by the cluster's member list, so that an operator
-// can stop the wait for a dead member with the forget command.
+// hasEveryone is the fallback rule for creating a new Raft log when a majority of the old log's
+// voters no longer have their data. Any single member may then hold the only copy of a decision, so
+// it reports whether every such member is present. It goes by the cluster's member list, so that an
+// operator can stop the wait for a dead member with the forget command.
 //
-// It also returns false if a majority of an old log's voters have failing disks. They cannot record that they have stopped that log, and could resume it
-// after a restart.
+// It also returns false if a majority of an old log's voters have failing disks. They cannot record
+// that they have stopped that log, and could resume it after a restart.
 func (s *survey) hasEveryone() bool {
 	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 || s.awaitsUnknown() {
 		return false
@@ -32,8 +35,9 @@ func (s *survey) hasEveryone() bool {
 	return !slices.ContainsFunc(s.configs, func(voters []Voter) bool { return isMajority(voters, mayVoteAgain) })
 }
 
-// awaitsUnknown reports whether a peer waits for a voter of another cluster that is not on this node's member list. Statuses can arrive before the
-// gossip that adds that voter, so its absence does not show that it was forgotten.
+// awaitsUnknown reports whether a peer waits for a voter of another cluster that is not on this
+// node's member list. Statuses can arrive before the gossip that adds that voter, so its absence
+// does not show that it was forgotten.
 func (s *survey) awaitsUnknown() bool {
 	return slices.ContainsFunc(s.members, func(m Member) bool { return slices.ContainsFunc(m.Status.Awaited, s.view.lacksMember) })
 }
@@ -44,12 +48,14 @@ func (s *survey) isDurable(name string) bool {
 	return s.statuses[name] != nil && !s.statuses[name].Failing
 }
 
-// isIntact reports whether a voter can write to its disk and still has its Raft ID, which means that it has everything that it has acknowledged.
+// isIntact reports whether a voter can write to its disk and still has its Raft ID, which means
+// that it has everything that it has acknowledged.
 func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.statuses[v.Name].Self == v }
 
-// needs reports whether a member may have decisions that no other member has. That is true of every member with a vote. A member that lost its vote while
-// it was unreachable still has its data, so it is also needed if a log lists it as a voter, or if a majority may have added it as one and then lost the
-// record of that.
+// needs reports whether a member may have decisions that no other member has. That is true of every
+// member with a vote. A member that lost its vote while it was unreachable still has its data, so
+// it is also needed if a log lists it as a voter, or if a majority may have added it as one and
+// then lost the record of that.
 func (s *survey) needs(m Member) bool {
 	if m.Votes {
 		return true
@@ -69,8 +75,9 @@ func (s *survey) missingMembers() (missing []string) {
 	return missing
 }
 
-// missingLeavers returns the voters to wait for after several voters of a log were stopped together. Each of them may have seen the others leave the
-// cluster, and must not restart as if it were the whole cluster. So the absent voters are listed until a majority has returned.
+// missingLeavers returns the voters to wait for after several voters of a log were stopped
+// together. Each of them may have seen the others leave the cluster, and must not restart as if it
+// were the whole cluster. So the absent voters are listed until a majority has returned.
 func (s *survey) missingLeavers() (missing []string) {
 	returned := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Left && !s.statuses[v.Name].Leaving }
 	left := func(v Voter) bool { return slices.Contains(s.view.Left, v.Name) }
@@ -91,7 +98,8 @@ func (s *survey) missingLeavers() (missing []string) {
 	return missing
 }
 
-// Obstacles explains why there is no leader. Its lists are empty if the members can elect one without an operator's help.
+// Obstacles explains why there is no leader. Its lists are empty if the members can elect one
+// without an operator's help.
 type Obstacles struct {
 	Met     bool     // two clusters have come into contact, and their logs are not merged yet
 	Missing []string // unreachable members

@@ -2,14 +2,16 @@ package founding
 
 import "slices"
 
-// Saved is the state that a node syncs to its disk before it reports it to peers. Its slices are never changed in place.
+// Saved is the state that a node syncs to its disk before it reports it to peers. Its slices are
+// never changed in place.
 type Saved struct {
-	// Self is this node as a voter, with a random Raft ID. The node takes a new ID if it loses any proposal, vote or entry that it has acknowledged under
-	// the old one.
+	// Self is this node as a voter, with a random Raft ID. The node takes a new ID if it loses any
+	// proposal, vote or entry that it has acknowledged under the old one.
 	Self Voter
 	// Log is the log whose initial state this node has, with the voters at the time when it joined.
 	Log Log
-	// Seals holds the proposals that this node has accepted since it joined Log, ordered by ballot. Each of them may have become a log.
+	// Seals holds the proposals that this node has accepted since it joined Log, ordered by ballot.
+	// Each of them may have become a log.
 	Seals []Log
 	// Met has the logs of other clusters that have yet to be merged with Log.
 	Met []Log
@@ -37,8 +39,8 @@ func (s *Saved) ballot() Ballot {
 	return s.Log.Ballot
 }
 
-// Accept records that the node has accepted a proposal for a new log, which is called sealing. That is final: the node never votes in a log with a lower
-// ballot again.
+// Accept records that the node has accepted a proposal for a new log, which is called sealing. That
+// is final: the node never votes in a log with a lower ballot again.
 func (s *Saved) Accept(proposal Log) {
 	repeated := func(earlier Log) bool {
 		return proposal.Covers(earlier) && slices.Equal(earlier.Voters, proposal.Voters)
@@ -46,13 +48,14 @@ func (s *Saved) Accept(proposal Log) {
 	s.Seals = append(without(s.Seals, repeated), proposal)
 }
 
-// CanJoin reports whether l is, or succeeds, the node's current log and every proposal that the node has accepted.
+// CanJoin reports whether l is, or succeeds, the node's current log and every proposal that the
+// node has accepted.
 func (s *Saved) CanJoin(l Log) bool {
 	return l.Exists() && l.Covers(s.Log) && l.coversAll(s.Seals)
 }
 
-// Join records that the node has synced the initial state of a log. It returns the log's initial voters if the node is one of them.
-// Otherwise the node takes newID, and is a learner.
+// Join records that the node has synced the initial state of a log. It returns the log's initial
+// voters if the node is one of them. Otherwise the node takes newID, and is a learner.
 func (s *Saved) Join(l Log, newID uint64) (voters []Voter) {
 	if s.isInitialVoter(l) {
 		voters = s.Seal().Voters

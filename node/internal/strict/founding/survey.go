@@ -52,8 +52,9 @@ func (m Member) isAsRecentAs(o Member) bool {
 	return m.Status.Log.Covers(o.Status.Log)
 }
 
-// completes reports whether m can supply the first entries of another member's replica. That is needed if the other replica is retired, because it may
-// have lost those entries together with its snapshot. m must have an undamaged prefix of the same log.
+// completes reports whether m can supply the first entries of another member's replica. That is
+// needed if the other replica is retired, because it may have lost those entries together with its
+// snapshot. m must have an undamaged prefix of the same log.
 func (m Member) completes(latest Member) bool {
 	own, other := m.Status, latest.Status
 	isPrefix := own.Log.Ballot == other.Log.Ballot && own.Last.Term == other.Last.Term
@@ -68,7 +69,8 @@ func (s *survey) addClaim(l Log) {
 	}
 }
 
-// isNegligible reports whether l can be ignored for the quorum, because its cluster met another cluster before it had decided anything.
+// isNegligible reports whether l can be ignored for the quorum, because its cluster met another
+// cluster before it had decided anything.
 func (s *survey) isNegligible(l Log) bool { return len(s.latest) > 1 && !s.isUsed(l) }
 
 func (s *survey) isUsed(l Log) bool {

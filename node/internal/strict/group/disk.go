@@ -108,7 +108,8 @@ func (g *Group) updateSaved() {
 	}
 }
 
-// save starts writing the saved state in the background, if a write is due. The main loop never waits for the disk.
+// save starts writing the saved state in the background, if a write is due. The main loop never
+// waits for the disk.
 func (g *Group) save(ctx context.Context) {
 	d := &g.disk
 	if !d.dirty || d.writing || d.err != nil && time.Since(d.began) < saveRetryAfter {

@@ -14,10 +14,11 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// A node without data cannot distinguish "nothing was used" from "I have not seen the data". It may therefore found a log only once it is
-// established: it has copied from an established node, or has verified that there is no such node and that its stores have no data. Nodes of
-// a cluster without strict limits do this too, so that adding a strict limit years later does not depend on a join list that was correct
-// only at the first start.
+// A node without data cannot distinguish "nothing was used" from "I have not seen the data". It may
+// therefore found a log only once it is established: it has copied from an established node, or has
+// verified that there is no such node and that its stores have no data. Nodes of a cluster without
+// strict limits do this too, so that adding a strict limit years later does not depend on a join
+// list that was correct only at the first start.
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
 
@@ -44,13 +45,15 @@ func (g *Group) answerEstablished([]byte) ([]byte, error) {
 	return codec.Writer{}.Flags(&g.establishment.established), nil
 }
 
-// hasData reports whether this node has copied the state of a log, or is established and has read the stores in its data directory.
+// hasData reports whether this node has copied the state of a log, or is established and has read
+// the stores in its data directory.
 func (g *Group) hasData() bool {
 	e := &g.establishment
 	return e.joined || e.established && len(g.cfg.Unread(true)) == 0
 }
 
-// establish takes the next step toward making sure that this node has not missed the cluster's data. It returns what this node waits for, or nil.
+// establish takes the next step toward making sure that this node has not missed the cluster's
+// data. It returns what this node waits for, or nil.
 func (g *Group) establish(ctx context.Context) *Outage {
 	if !g.data.Limiter.CaughtUp() {
 		return nil
@@ -92,8 +95,8 @@ func (g *Group) establish(ctx context.Context) *Outage {
 	return nil
 }
 
-// tooFewMet says why a new node waits for more of gossip.voters, or returns nil. Only reachable members count, because a dead one may have
-// returned under another name.
+// tooFewMet says why a new node waits for more of gossip.voters, or returns nil. Only reachable
+// members count, because a dead one may have returned under another name.
 func (g *Group) tooFewMet() *Outage {
 	a, wanted := g.cfg.Refill.State.Load(), int(g.cfg.Refill.Voters.Load())
 	var met, missing []string
@@ -117,7 +120,8 @@ func (g *Group) tooFewMet() *Outage {
 	return &Outage{Cause: why, Absent: missing}
 }
 
-// askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.
+// askMembers asks the members whether they are established. It returns those that have not answered
+// as new, and a reachable one that is established.
 func (g *Group) askMembers(ctx context.Context) (unanswered []string, source *gossip.Member) {
 	v, e := g.cfg.Peers.View(), &g.establishment
 	due := time.Since(e.askedAt) >= statusEvery
@@ -166,7 +170,8 @@ func (g *Group) ask(ctx context.Context, m gossip.Member) {
 	})
 }
 
-// copyToEstablish copies the data of an established member, unless this node is about to join a log, which copies it too.
+// copyToEstablish copies the data of an established member, unless this node is about to join a
+// log, which copies it too.
 func (g *Group) copyToEstablish(ctx context.Context, from gossip.Member) {
 	e := &g.establishment
 	if !g.data.Limiter.HasStrict() { // without strict limits, gossip has already delivered all data

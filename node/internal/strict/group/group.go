@@ -1,4 +1,5 @@
-// Package group keeps this node in the Raft group of strict limits, and says where the leader is. See DESIGN.md.
+// Package group keeps this node in the Raft group of strict limits, and says where the leader is.
+// See DESIGN.md.
 //
 //	group.go        the Group type, and the methods that the node calls
 //	run.go          the loop, and this node's status
@@ -45,13 +46,17 @@ const Deadline = 3 * time.Second
 
 // Machine is the state machine of the log.
 type Machine interface {
-	// Apply gets each committed entry in order, including the empty one of each term. After an error it gets the same entry again.
+	// Apply gets each committed entry in order, including the empty one of each term. After an
+	// error it gets the same entry again.
 	Apply(t Term, data []byte) error
-	// Skipped notifies the machine that Apply will not get some entries, because a state copy has replaced them or the replica has stopped.
+	// Skipped notifies the machine that Apply will not get some entries, because a state copy has
+	// replaced them or the replica has stopped.
 	Skipped()
-	// Receive is called with a message that a peer has passed to Send. It must not block, and may retain msg.
+	// Receive is called with a message that a peer has passed to Send. It must not block, and may
+	// retain msg.
 	Receive(from uint64, msg []byte)
-	// Floor returns the lowest ID of a batch that this node has not finished. A coordinator of an older release waits for such batches before it stops.
+	// Floor returns the lowest ID of a batch that this node has not finished. A coordinator of an
+	// older release waits for such batches before it stops.
 	Floor() uint64
 }
 
@@ -80,7 +85,8 @@ type Data struct {
 	MergeAccounts func(durable.Batch) error // applies a committed batch that has neither buckets nor reservations
 }
 
-// Group is this node's part in the log. It is idle until the cluster has a strict limit. It is safe for concurrent use.
+// Group is this node's part in the log. It is idle until the cluster has a strict limit. It is safe
+// for concurrent use.
 type Group struct {
 	cfg       Config
 	data      Data
@@ -152,7 +158,8 @@ func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
 	return handlers
 }
 
-// Wake makes the group's loop run immediately, so that it notices changes of the limits and the members. It does not block.
+// Wake makes the group's loop run immediately, so that it notices changes of the limits and the
+// members. It does not block.
 func (g *Group) Wake() {
 	select {
 	case g.wake <- struct{}{}:
@@ -160,7 +167,8 @@ func (g *Group) Wake() {
 	}
 }
 
-// Use records that the log contains a decision, so that another cluster that comes into contact with this one waits for its data. It does not block.
+// Use records that the log contains a decision, so that another cluster that comes into contact
+// with this one waits for its data. It does not block.
 func (g *Group) Use() {
 	if !g.used.Load() {
 		g.used.Store(true)
@@ -174,8 +182,8 @@ func (g *Group) Rejoin() {
 	g.Wake()
 }
 
-// Counts reports whether this node counts toward the majority: it is a voter and has caught up. If a node reported ready before that, a
-// rolling restart could stop the next node and leave no majority.
+// Counts reports whether this node counts toward the majority: it is a voter and has caught up. If
+// a node reported ready before that, a rolling restart could stop the next node and leave no majority.
 func (g *Group) Counts() bool {
 	if g.route.Load().Way == Legacy { // this node gets no vote until more nodes are upgraded
 		return g.upgrade.settled.Load()
@@ -184,8 +192,8 @@ func (g *Group) Counts() bool {
 	return s.Voter && (g.route.Load().appliesLog() || s.Slow && s.CaughtUp)
 }
 
-// CanGetVote reports whether Counts can be expected to become true, because this node reaches a leader directly, or takes part in creating a new log or in
-// a rolling upgrade.
+// CanGetVote reports whether Counts can be expected to become true, because this node reaches a
+// leader directly, or takes part in creating a new log or in a rolling upgrade.
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -196,7 +204,8 @@ func (g *Group) CanGetVote() bool {
 	return leader != nil && leader.isReachable()
 }
 
-// Needs reports whether a member may hold decisions that no other one has. Only an operator may remove such a member.
+// Needs reports whether a member may hold decisions that no other one has. Only an operator may
+// remove such a member.
 func (g *Group) Needs(node string) bool {
 	if !g.data.Limiter.HasStrict() {
 		return false
@@ -241,7 +250,8 @@ func (g *Group) memberNamed(node string) (gossip.Member, bool) {
 	return members[i], true
 }
 
-// background runs work on a new goroutine without mu, then calls done with mu held, and wakes the loop. Only the loop calls it.
+// background runs work on a new goroutine without mu, then calls done with mu held, and wakes the
+// loop. Only the loop calls it.
 func (g *Group) background(work func() error, done func(error)) {
 	g.tasks.Go(func() {
 		err := work()

@@ -15,8 +15,9 @@ type Health struct {
 	Streams  map[string]stream.Fault // its failing streams, by the name of their destination
 }
 
-// maxTestedVoters is the size up to which all voters keep streams to each other, although only those of the leader are in use. A larger cluster has
-// enough other links when the leader fails, and would need too many connections.
+// maxTestedVoters is the size up to which all voters keep streams to each other, although only
+// those of the leader are in use. A larger cluster has enough other links when the leader fails,
+// and would need too many connections.
 const maxTestedVoters = 7
 
 // brokenStream is a peer to which a node's streams keep failing.
@@ -25,7 +26,8 @@ type brokenStream struct {
 	fault stream.Fault
 }
 
-// testsStream reports whether to open a stream to a voter, only to find out whether the two could do without the leader.
+// testsStream reports whether to open a stream to a voter, only to find out whether the two could
+// do without the leader.
 func (g *Group) testsStream(p *peer) bool {
 	return len(g.own.Current().Voters) <= maxTestedVoters && time.Since(p.HeardAt) < silence && !g.streams.Connected(p.Writer)
 }
@@ -39,7 +41,8 @@ func (g *Group) brokenStreams() (broken []brokenStream) {
 	return broken
 }
 
-// Health returns the health of the members, by name. A voter that has a problem polls all other voters, so one that is not heard has none.
+// Health returns the health of the members, by name. A voter that has a problem polls all other
+// voters, so one that is not heard has none.
 func (g *Group) Health() map[string]Health {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,7 +72,8 @@ func (g *Group) byName(broken []brokenStream) map[string]stream.Fault {
 	return faults
 }
 
-// recentStatus returns the status of this node, or of a peer that was heard recently, and otherwise nil.
+// recentStatus returns the status of this node, or of a peer that was heard recently, and otherwise
+// nil.
 func (g *Group) recentStatus(writer uint64) *status {
 	if writer == g.cfg.Writer {
 		return &g.own

@@ -9,9 +9,10 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
-// Leave hands over leadership if this node is the leader, and gives up its vote unless the other voters need it. Gossip must still be
-// running. A node that keeps its vote in the cluster passes false for givesUpVote and keeps its vote in the log too, so that the cluster and
-// the log have the same majorities.
+// Leave hands over leadership if this node is the leader, and gives up its vote unless the other
+// voters need it. Gossip must still be running. A node that keeps its vote in the cluster passes
+// false for givesUpVote and keeps its vote in the log too, so that the cluster and the log have the
+// same majorities.
 func (g *Group) Leave(givesUpVote bool) {
 	g.beginStop()
 	if r := g.replica.Load(); r != nil && givesUpVote {
@@ -21,7 +22,8 @@ func (g *Group) Leave(givesUpVote bool) {
 	}
 }
 
-// Stay is for a node that stops, and keeps its vote because of gossip.voters. It only hands over leadership. Gossip must still be running.
+// Stay is for a node that stops, and keeps its vote because of gossip.voters. It only hands over
+// leadership. Gossip must still be running.
 func (g *Group) Stay() {
 	g.beginStop()
 	if r := g.replica.Load(); r != nil {
@@ -38,8 +40,9 @@ func (g *Group) beginStop() {
 	g.Wake()
 }
 
-// Retire gives up this node's Raft ID, and reports whether that has been saved to disk. Only then may the node leave the cluster, because
-// the others may found a new log without it, and the nodes that have left must not be able to form a second majority in the old log.
+// Retire gives up this node's Raft ID, and reports whether that has been saved to disk. Only then
+// may the node leave the cluster, because the others may found a new log without it, and the nodes
+// that have left must not be able to form a second majority in the old log.
 func (g *Group) Retire() bool {
 	if !g.upgrade.MayLeave() {
 		g.cfg.Log.Info("stopping without leaving the cluster, because the nodes of an older release need this node's strict decisions")
@@ -65,7 +68,8 @@ func (g *Group) Retire() bool {
 	return err == nil
 }
 
-// isOnlyVoter reports whether this node is the only voter of the log, and no other member could become a voter.
+// isOnlyVoter reports whether this node is the only voter of the log, and no other member could
+// become a voter.
 func (g *Group) isOnlyVoter() bool {
 	if !slices.Equal(votersOf(g.data.Store.Info().LastMembers), []founding.Voter{g.saved.Self}) {
 		return false

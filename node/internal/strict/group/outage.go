@@ -21,7 +21,8 @@ type Outage struct {
 	forData bool // the node waits for data that it may have missed
 }
 
-// Outage returns why this node denies all requests to strict limits, or nil. An ordinary election is too short to be reported.
+// Outage returns why this node denies all requests to strict limits, or nil. An ordinary election
+// is too short to be reported.
 func (g *Group) Outage() *Outage {
 	if g.route.Load().isAvailable() {
 		return nil
@@ -29,7 +30,8 @@ func (g *Group) Outage() *Outage {
 	return g.why.Load()
 }
 
-// waitsForData reports whether this node denies requests to strict limits because it may have missed some of their data.
+// waitsForData reports whether this node denies requests to strict limits because it may have
+// missed some of their data.
 func (g *Group) waitsForData() bool {
 	why := g.Outage()
 	return why != nil && why.forData
@@ -38,8 +40,9 @@ func (g *Group) waitsForData() bool {
 // isBlocked reports whether this node has been waiting for data for longer than a request's Deadline.
 func (g *Group) isBlocked() bool { return g.waitsForData() && time.Since(g.outageBegan) > Deadline }
 
-// noteOutage records whether this node lacks a leader, and why. waitsFor describes the data that this node lacks, and may be nil. The reason is
-// published once the outage has lasted longer than an election, unless this node is leaving. A wait for data is published at once.
+// noteOutage records whether this node lacks a leader, and why. waitsFor describes the data that
+// this node lacks, and may be nil. The reason is published once the outage has lasted longer than
+// an election, unless this node is leaving. A wait for data is published at once.
 func (g *Group) noteOutage(waitsFor *Outage) {
 	needsLeader := g.data.Limiter.HasStrict() && g.data.Limiter.CaughtUp()
 	if !needsLeader || g.own.route.isAvailable() {
@@ -105,7 +108,8 @@ func (g *Group) diskCauses(o founding.Obstacles) (causes []string) {
 	return causes
 }
 
-// memberCauses names every member whose absence prevents the election of a leader, with the reason. absent lists those that do not respond.
+// memberCauses names every member whose absence prevents the election of a leader, with the reason.
+// absent lists those that do not respond.
 func (g *Group) memberCauses(o founding.Obstacles) (causes, absent []string) {
 	a := g.cfg.Refill.State.Load()
 	var otherKey, silent, gone, forMajority []string
@@ -149,7 +153,8 @@ func (g *Group) memberCauses(o founding.Obstacles) (causes, absent []string) {
 	return causes, slices.Compact(absent)
 }
 
-// HasOnlyCopy reports whether removing a member, or a voter that has left, can lose decisions. It cannot while there is a leader, which has all of them.
+// HasOnlyCopy reports whether removing a member, or a voter that has left, can lose decisions. It
+// cannot while there is a leader, which has all of them.
 func (g *Group) HasOnlyCopy(node string) bool {
 	if !g.data.Limiter.HasStrict() || g.route.Load().isAvailable() {
 		return false
@@ -163,12 +168,14 @@ func (g *Group) HasOnlyCopy(node string) bool {
 	return slices.Contains(o.Leavers, node) || slices.Contains(o.Missing, node) && g.mayLackDecisions(o)
 }
 
-// mayLackDecisions reports whether the members in o.Missing may have decisions that the reachable ones lack.
+// mayLackDecisions reports whether the members in o.Missing may have decisions that the reachable
+// ones lack.
 func (g *Group) mayLackDecisions(o founding.Obstacles) bool {
 	return !o.Covered && !g.neverHadLog()
 }
 
-// FirstLogWaitsFor says which nodes keep the cluster from founding its first log. It returns nil if none does, or if there has been a log.
+// FirstLogWaitsFor says which nodes keep the cluster from founding its first log. It returns nil if
+// none does, or if there has been a log.
 func (g *Group) FirstLogWaitsFor() *Outage {
 	g.mu.Lock()
 	defer g.mu.Unlock()

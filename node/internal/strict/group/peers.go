@@ -32,7 +32,8 @@ type peer struct {
 	polledAt     time.Time // when the peer last polled this node
 }
 
-// isReachable reports whether the peer has recently responded to a call, which shows that the link works in both directions.
+// isReachable reports whether the peer has recently responded to a call, which shows that the link
+// works in both directions.
 func (p *peer) isReachable() bool { return p.status != nil && time.Since(p.respondedAt) < silence }
 
 // isSilent reports whether the peer is unreachable although this node has called it.
@@ -40,14 +41,16 @@ func (p *peer) isSilent() bool {
 	return !p.isReachable() && !p.waitingSince.IsZero() && time.Since(p.waitingSince) > silence-statusEvery
 }
 
-// isOverdue reports whether a response from the peer is late, in which case this node prepares for the peer's failure.
+// isOverdue reports whether a response from the peer is late, in which case this node prepares for
+// the peer's failure.
 func (p *peer) isOverdue() bool {
 	return !p.waitingSince.IsZero() && time.Since(p.waitingSince) > statusEvery+p.RTT
 }
 
 func (p *peer) isHeard() bool { return p.status != nil && time.Since(p.heardAt) < silence }
 
-// hears reports whether any peer that has sent a message recently has a status that satisfies condition.
+// hears reports whether any peer that has sent a message recently has a status that satisfies
+// condition.
 func (g *Group) hears(condition func(*status) bool) bool {
 	for _, p := range g.peers {
 		if p.isHeard() && condition(p.status) {
@@ -85,8 +88,9 @@ func (g *Group) publish() {
 	}
 }
 
-// sendStatuses exchanges statuses periodically with the peers that this node watches. If this node's status has changed, it is sent
-// immediately, both to those peers and to the peers that watch this node.
+// sendStatuses exchanges statuses periodically with the peers that this node watches. If this
+// node's status has changed, it is sent immediately, both to those peers and to the peers that
+// watch this node.
 func (g *Group) sendStatuses(ctx context.Context) {
 	settled := g.isSettled()
 	for _, m := range g.cfg.Peers.View().Members {
@@ -107,8 +111,9 @@ func (g *Group) sendStatuses(ctx context.Context) {
 	}
 }
 
-// watches reports whether this node polls a peer for its status. While the parameter settled is true (see isSettled), a node polls only the next node on
-// its route to the leader. A node with a bad disk or stream polls everyone, so that all of them can report it.
+// watches reports whether this node polls a peer for its status. While the parameter settled is
+// true (see isSettled), a node polls only the next node on its route to the leader. A node with a
+// bad disk or stream polls everyone, so that all of them can report it.
 func (g *Group) watches(p *peer, settled bool) bool {
 	switch {
 	case g.own.disk() != "", len(g.own.broken) > 0:

@@ -36,8 +36,9 @@ func (g *Group) replicaStatus() raftlog.Status {
 	return r.Status()
 }
 
-// Replayed reports whether this node has finished applying the committed entries of its stored log after the start. It is also true if there is no log, if
-// the log had to be discarded, or if an entry failed to apply, which the replica then retries.
+// Replayed reports whether this node has finished applying the committed entries of its stored log
+// after the start. It is also true if there is no log, if the log had to be discarded, or if an
+// entry failed to apply, which the replica then retries.
 func (g *Group) Replayed() bool {
 	select {
 	case <-g.data.Store.Loaded():
@@ -47,7 +48,8 @@ func (g *Group) Replayed() bool {
 	}
 }
 
-// replay applies the stored entries up to the index upTo, and returns the index of the last one that it applied. No replica may be running.
+// replay applies the stored entries up to the index upTo, and returns the index of the last one
+// that it applied. No replica may be running.
 func (g *Group) replay(ctx context.Context, upTo uint64) (applied uint64, err error) {
 	select {
 	case g.applying <- struct{}{}:
@@ -127,8 +129,9 @@ func (g *Group) startReplica(ctx context.Context) {
 	})
 }
 
-// setVoters tells the replica that the log should have the same voters as the cluster. Without a majority, this node's list of the cluster's
-// voters may be out of date, so it passes an empty list, which keeps the current members.
+// setVoters tells the replica that the log should have the same voters as the cluster. Without a
+// majority, this node's list of the cluster's voters may be out of date, so it passes an empty
+// list, which keeps the current members.
 func (g *Group) setVoters(r *replica) {
 	var voters []string
 	majority := g.cfg.Refill.State.Load().Majority

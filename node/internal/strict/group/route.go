@@ -47,7 +47,8 @@ func newCurrentRoute(r Route) *currentRoute {
 	return &currentRoute{r, ctx, end}
 }
 
-// Route returns where a request goes now, and a context that ends when that changes. It is cheap, and may be called under any lock of the node.
+// Route returns where a request goes now, and a context that ends when that changes. It is cheap,
+// and may be called under any lock of the node.
 func (g *Group) Route() (Route, context.Context) {
 	r := g.route.Load()
 	return r.Route, r.ctx
@@ -128,8 +129,9 @@ func (g *Group) relayedRoute() (Route, bool) {
 	return r, true
 }
 
-// canRelay reports whether requests may be relayed to the leader through p. It excludes a peer that may merely be slower to notice that the leader has
-// failed. It is then better to wait for the next leader, whose entries show whether this node's pending batches were committed.
+// canRelay reports whether requests may be relayed to the leader through p. It excludes a peer that
+// may merely be slower to notice that the leader has failed. It is then better to wait for the next
+// leader, whose entries show whether this node's pending batches were committed.
 func (g *Group) canRelay(p *peer) bool {
 	if !p.isReachable() || !p.status.route.appliesLog() {
 		return false
@@ -148,8 +150,8 @@ func (g *Group) canRelay(p *peer) bool {
 	return theirs.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)
 }
 
-// isBetterRelay reports whether p is a better relay than other. Among other criteria, it prefers a follower to the leader, because a
-// follower can report the outcome of a batch if the leader fails.
+// isBetterRelay reports whether p is a better relay than other. Among other criteria, it prefers a
+// follower to the leader, because a follower can report the outcome of a batch if the leader fails.
 func (g *Group) isBetterRelay(p, other *peer) bool {
 	a := p.status
 	b := other.status
@@ -173,7 +175,8 @@ func (g *Group) isBetterRelay(p, other *peer) bool {
 	return p.RTT < other.RTT
 }
 
-// lacksMajority reports whether waiting is pointless, because neither the voters of the log nor those of the cluster have a working majority.
+// lacksMajority reports whether waiting is pointless, because neither the voters of the log nor
+// those of the cluster have a working majority.
 func (g *Group) lacksMajority() bool {
 	if time.Since(g.resumedAt) < silence {
 		return false
@@ -195,8 +198,8 @@ func (g *Group) lacksMajority() bool {
 	return 2*inLog <= len(voters) && 2*inCluster <= votes
 }
 
-// works reports whether a member is alive and not known to have a failing disk. For members without a recent status, it relies on gossip's
-// failure detection.
+// works reports whether a member is alive and not known to have a failing disk. For members without
+// a recent status, it relies on gossip's failure detection.
 func (g *Group) works(m gossip.Member) bool {
 	if m.Writer == g.cfg.Writer {
 		return !g.own.Failing

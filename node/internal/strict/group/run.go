@@ -20,8 +20,8 @@ const (
 
 )
 
-// Run replays the stored log, and keeps this node in the group until ctx ends. It starts goroutines for the streams, the replica, and each
-// call, copy and write, and waits for them.
+// Run replays the stored log, and keeps this node in the group until ctx ends. It starts goroutines
+// for the streams, the replica, and each call, copy and write, and waits for them.
 func (g *Group) Run(ctx context.Context) {
 	defer g.stop()
 	g.tasks.Go(func() { _ = g.streams.Run(ctx) }) // it ends only with ctx
@@ -97,7 +97,8 @@ func (g *Group) updateActive() {
 	g.active = needed && (g.active || g.isReady())
 }
 
-// isSettled reports whether this node has the best route that it can get, and waits for nothing from its other peers.
+// isSettled reports whether this node has the best route that it can get, and waits for nothing
+// from its other peers.
 func (g *Group) isSettled() bool {
 	cannotJoin := func(s *status) bool { return len(s.Seals) > 0 || g.own.Led && !g.own.Log.Covers(s.Log) }
 	if g.own.overdue || g.hears(cannotJoin) {
@@ -133,8 +134,9 @@ func (g *Group) updateStatus() {
 	own.Fit = !g.isSettled() && g.view.IsFit()
 }
 
-// canShowSaved reports whether the saved state may be published in this node's status. The replica must have stopped if the state requires
-// that, and the state must be on disk, unless the disk is failing.
+// canShowSaved reports whether the saved state may be published in this node's status. The replica
+// must have stopped if the state requires that, and the state must be on disk, unless the disk is
+// failing.
 func (g *Group) canShowSaved() bool {
 	if r := g.replica.Load(); r != nil && (r.stopping.Load() || !g.saved.Runs()) {
 		return false

@@ -158,7 +158,8 @@ func (g *Group) answerApplyAll(request []byte) ([]byte, error) {
 	return nil, g.applyAll(ctx, b)
 }
 
-// applyAll applies all entries of a replica that has been stopped for a new log, because any of them may have been committed.
+// applyAll applies all entries of a replica that has been stopped for a new log, because any of
+// them may have been committed.
 func (g *Group) applyAll(ctx context.Context, b founding.Ballot) error {
 	g.mu.Lock()
 	sealed := len(g.saved.Seals) > 0 && g.saved.Seal().Ballot == b

@@ -17,8 +17,9 @@ const (
 	forwarded // forwarded from the replica of the node whose writer ID follows
 )
 
-// detours route Raft's messages through a third node if the link between a follower and the leader is broken. Without them, the follower
-// would fall behind, and if the leader then failed, nothing could be committed until the follower had caught up.
+// detours route Raft's messages through a third node if the link between a follower and the leader
+// is broken. Without them, the follower would fall behind, and if the leader then failed, nothing
+// could be committed until the follower had caught up.
 type detours struct {
 	mu     sync.Mutex
 	via    map[uint64]detour // by the writer ID of the destination
@@ -45,7 +46,8 @@ func (d *detours) find(to uint64) (relay uint64, ok bool) {
 	return found.relay, ok && time.Now().Before(found.until)
 }
 
-// updateDetour routes Raft's messages through this node's relay while the leader does not respond directly. The leader replies through the same relay.
+// updateDetour routes Raft's messages through this node's relay while the leader does not respond
+// directly. The leader replies through the same relay.
 func (g *Group) updateDetour() {
 	route := g.own.route
 	leader := g.peers[route.Leader]
@@ -54,8 +56,9 @@ func (g *Group) updateDetour() {
 	}
 }
 
-// updateSilent withholds Raft's messages from the peers that do not respond to calls, so that a link without UDP is as broken for Raft as it is for
-// routes and gossip. Otherwise a leader that has only TCP would keep its followers, although no request, record or limit reaches it.
+// updateSilent withholds Raft's messages from the peers that do not respond to calls, so that a
+// link without UDP is as broken for Raft as it is for routes and gossip. Otherwise a leader that
+// has only TCP would keep its followers, although no request, record or limit reaches it.
 func (g *Group) updateSilent() {
 	d := &g.detours
 	d.mu.Lock()

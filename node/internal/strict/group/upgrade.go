@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// upgrade connects the group to nodes of older releases, which have no Raft log and elect a coordinator of strict limits instead.
+// upgrade connects the group to nodes of older releases, which have no Raft log and elect a
+// coordinator of strict limits instead.
 type upgrade struct {
 	*legacy.Bridge
 	void    atomic.Bool // an older release has run on the data directory since the stored log was written
@@ -36,8 +37,9 @@ func (g *Group) newBridge() *legacy.Bridge {
 	})
 }
 
-// Open reads the file `term`, in which older releases keep the state of their election, from the path termFile. ranBefore is true if the data directory
-// has a member list. Call Open once, before Run and before gossip starts.
+// Open reads the file `term`, in which older releases keep the state of their election, from the
+// path termFile. ranBefore is true if the data directory has a member list. Call Open once, before
+// Run and before gossip starts.
 func (g *Group) Open(termFile string, ranBefore bool) {
 	opened := g.upgrade.Open(termFile, ranBefore)
 	g.upgrade.void.Store(opened.Void)
@@ -47,11 +49,12 @@ func (g *Group) Open(termFile string, ranBefore bool) {
 	g.advice = legacy.Advice{Term: opened.Term, Hold: true}
 }
 
-// IsLogVoid reports whether an older release has run on the data directory since the stored log was written. Such a log is discarded unused.
+// IsLogVoid reports whether an older release has run on the data directory since the stored log was
+// written. Such a log is discarded unused.
 func (g *Group) IsLogVoid() bool { return g.upgrade.void.Load() }
 
-// discardVoidLog discards the stored log if an older release has run on the data directory since the log was written. It must be called
-// before every write to the store.
+// discardVoidLog discards the stored log if an older release has run on the data directory since
+// the log was written. It must be called before every write to the store.
 func (g *Group) discardVoidLog(ctx context.Context) error {
 	if !g.upgrade.void.Load() {
 		return nil
@@ -66,8 +69,9 @@ func (g *Group) discardVoidLog(ctx context.Context) error {
 	return nil
 }
 
-// updateAdvice passes this node's state as of the last tick to legacy.Bridge, which talks to nodes of older releases. It stores the result, which says
-// where to send requests and whether a log may be created.
+// updateAdvice passes this node's state as of the last tick to legacy.Bridge, which talks to nodes
+// of older releases. It stores the result, which says where to send requests and whether a log may
+// be created.
 func (g *Group) updateAdvice(ctx context.Context) {
 	u := &g.upgrade
 	if !g.establishment.checked {
@@ -97,7 +101,8 @@ func (g *Group) role() legacy.Role {
 	return legacy.Role{Led: route.appliesLog() || route.Way == Relayed, Leads: route.Way == Local, Founder: proposes || g.own.Founding}
 }
 
-// wakeForNewRole wakes the loop if this node's role has changed, so that a founder or a new leader does not have to wait for the next tick.
+// wakeForNewRole wakes the loop if this node's role has changed, so that a founder or a new leader
+// does not have to wait for the next tick.
 func (g *Group) wakeForNewRole() {
 	if g.role() != g.upgrade.role {
 		g.Wake()
@@ -113,7 +118,8 @@ func (g *Group) isUpgrading() bool {
 	return g.advice.Electing || g.own.Fit && g.upgradeObstacle() == nil
 }
 
-// upgradeObstacle returns the reason why the log cannot replace the election of older releases yet, or nil.
+// upgradeObstacle returns the reason why the log cannot replace the election of older releases yet,
+// or nil.
 func (g *Group) upgradeObstacle() *Outage {
 	switch a := &g.advice; {
 	case len(a.TooOld) > 0:

@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/stream"
 )
 
-// The formats are listed below. Numbers are varints, and strings and lists are prefixed with their length. Later versions may append fields
-// to message, status and saved. A status omits empty lists at its end.
+// The formats are listed below. Numbers are varints, and strings and lists are prefixed with their
+// length. Later versions may append fields to message, status and saved. A status omits empty lists
+// at its end.
 //
 //	message  from, serial, knows, clock, flags, status or nothing
 //	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …], [awaited: name …]

@@ -16,8 +16,9 @@ type Opened struct {
 	Void        bool // an older release wrote the file last, so a log in this directory must be discarded
 }
 
-// Open reads the file `term`, and creates it if necessary. An empty path means that there is no data directory. ranBefore says that the
-// directory has a member list. Call it once, before gossip starts.
+// Open reads the file `term`, and creates it if necessary. An empty path means that there is no
+// data directory. ranBefore says that the directory has a member list. Call it once, before gossip
+// starts.
 func (b *Bridge) Open(path string, ranBefore bool) Opened {
 	if path == "" {
 		return Opened{}
@@ -42,14 +43,15 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 	b.saved, b.void = s, void
 	b.save()
 	b.mu.Unlock()
-	// Write the file before gossip saves the member list. A member list without this file looks like the data directory of an old release, which the next
-	// run would trust to have the cluster's data.
+	// Write the file before gossip saves the member list. A member list without this file looks
+	// like the data directory of an old release, which the next run would trust to have the
+	// cluster's data.
 	_ = b.file.wait() // a failure is logged, and Step retries
 	return Opened{Established: s.established, Term: s.term.number, Void: void}
 }
 
-// Discarded records that the caller has discarded a log that was outdated by a rollback (see Opened.Void). A new log may be created once Discarded has
-// returned nil.
+// Discarded records that the caller has discarded a log that was outdated by a rollback (see
+// Opened.Void). A new log may be created once Discarded has returned nil.
 func (b *Bridge) Discarded() error {
 	b.mu.Lock()
 	b.void = false
@@ -61,8 +63,9 @@ func (b *Bridge) Discarded() error {
 // Failure returns why the file `term` cannot be written, or nil.
 func (b *Bridge) Failure() error { return b.file.failure() }
 
-// SetMark decodes the mark that an older release has left in the journal: its statement that every decision that it confirmed is on disk. Call it only if
-// the snapshot and the journal have been loaded completely, and after gossip has joined the cluster.
+// SetMark decodes the mark that an older release has left in the journal: its statement that every
+// decision that it confirmed is on disk. Call it only if the snapshot and the journal have been
+// loaded completely, and after gossip has joined the cluster.
 func (b *Bridge) SetMark(note []byte) {
 	m, err := decodeMark(note)
 	if err != nil || m.writer != b.cfg.Peers.View().Resumes {
@@ -73,8 +76,9 @@ func (b *Bridge) SetMark(note []byte) {
 	b.mark, b.rejoins = m, b.cfg.Peers.View().Rejoins
 }
 
-// synced returns the version of the voter list for which this node's previous run had all decisions on disk; see SetMark. It returns the zero epoch if
-// that no longer counts, because this node has since been removed from the cluster or has learned of another cluster's decisions.
+// synced returns the version of the voter list for which this node's previous run had all decisions
+// on disk; see SetMark. It returns the zero epoch if that no longer counts, because this node has
+// since been removed from the cluster or has learned of another cluster's decisions.
 func (b *Bridge) synced() epoch {
 	isNew := func(origin uint64) bool { return !slices.Contains(b.mark.origins, origin) }
 	evicted := b.cfg.Peers.View().Rejoins != b.rejoins
@@ -84,7 +88,8 @@ func (b *Bridge) synced() epoch {
 	return b.mark.synced
 }
 
-// record updates the file `term` from this node's state, so that an older release could continue from it after a rollback.
+// record updates the file `term` from this node's state, so that an older release could continue
+// from it after a rollback.
 func (b *Bridge) record() {
 	s, own := &b.saved, &b.own
 	s.established = own.Established

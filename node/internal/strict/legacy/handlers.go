@@ -7,9 +7,10 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
-// An older node can become the coordinator only if a majority of its voters has copied the state of a coordinator, or if every member with a
-// vote accepts its term or reports a failing disk. The statuses that this file builds never claim any of that, so they cannot help an older
-// node win an election.
+// An older node can become the coordinator only if a majority of its voters has copied the state of
+// a coordinator, or if every member with a vote accepts its term or reports a failing disk. The
+// statuses that this file builds never claim any of that, so they cannot help an older node win an
+// election.
 
 var (
 	errStarting = errors.New("strict: this node has not loaded its data yet")
@@ -32,8 +33,8 @@ func (b *Bridge) answerStatus(request []byte) ([]byte, error) {
 	return b.encode(own), nil
 }
 
-// respond returns the status to send to a caller of an older release. If caller is nil, the request came from an upgraded node, which gets this node's
-// real state from Bridge.report.
+// respond returns the status to send to a caller of an older release. If caller is nil, the request
+// came from an upgraded node, which gets this node's real state from Bridge.report.
 func (b *Bridge) respond(caller *status) (status, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -54,7 +55,8 @@ func (b *Bridge) respond(caller *status) (status, error) {
 	return status{}, errUpgraded // a response would make the caller's takeover wait for this node
 }
 
-// blank returns a status without a term. The status claims that this node is leaving, so that an older coordinator removes this node from its voters.
+// blank returns a status without a term. The status claims that this node is leaving, so that an
+// older coordinator removes this node from its voters.
 func (b *Bridge) blank() status {
 	b.serial++
 	return status{id: b.id, writer: b.cfg.Writer, serial: b.serial, leaving: true}
@@ -82,8 +84,9 @@ func (b *Bridge) statusFor(peer *status) status {
 	return s
 }
 
-// present returns the status that the log's leader sends to an older node. It makes the leader look like a peer that relays to a
-// coordinator, in a term higher than any that the caller has learned from other nodes.
+// present returns the status that the log's leader sends to an older node. It makes the leader look
+// like a peer that relays to a coordinator, in a term higher than any that the caller has learned
+// from other nodes.
 func (b *Bridge) present(caller *status) status {
 	e := &b.presented.epoch
 	if e.term.number < b.saved.term.number || e.term.compare(caller.term) < 0 {
@@ -100,7 +103,8 @@ func (b *Bridge) present(caller *status) status {
 	return s
 }
 
-// upgradedVoters returns the sorted IDs of the log's voters, except for the caller and voters that were rolled back to an older release.
+// upgradedVoters returns the sorted IDs of the log's voters, except for the caller and voters that
+// were rolled back to an older release.
 func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	for _, m := range b.cfg.Peers.View().Members {
 		id := idOf(m.Node)
@@ -112,8 +116,8 @@ func (b *Bridge) upgradedVoters(caller uint64) (ids []uint64) {
 	return ids
 }
 
-// succeeding returns h with its origins set so that the peer takes it for the successor of every history that the peer knows, and not for another
-// cluster's.
+// succeeding returns h with its origins set so that the peer takes it for the successor of every
+// history that the peer knows, and not for another cluster's.
 func (b *Bridge) succeeding(peer *status, h history) history {
 	h.origins, h.used = b.saved.allOrigins(), true
 	if peer.exists() {
@@ -122,8 +126,9 @@ func (b *Bridge) succeeding(peer *status, h history) history {
 	return h
 }
 
-// answerStore handles an older coordinator's request to store decisions. It always returns an error, so it never confirms a decision. A
-// non-voter still merges the buckets, because older nodes withhold the buckets of busy keys from gossip.
+// answerStore handles an older coordinator's request to store decisions. It always returns an
+// error, so it never confirms a decision. A non-voter still merges the buckets, because older nodes
+// withhold the buckets of busy keys from gossip.
 func (b *Bridge) answerStore(request []byte) ([]byte, error) {
 	buckets, reservations, err := decodeStore(request)
 	if err == nil && len(reservations) == 0 && b.getsOnlyConfirmed() {

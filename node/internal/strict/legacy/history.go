@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// placeholder is the coordinator ID in every term that an upgraded node starts. No member has this ID, so older nodes can never copy
-	// from that coordinator, and therefore never count toward a majority again.
+	// placeholder is the coordinator ID in every term that an upgraded node starts. No member has
+	// this ID, so older nodes can never copy from that coordinator, and therefore never count
+	// toward a majority again.
 	placeholder = 1
 
 	unnamed    = 0 // the origin that is assumed for a history without recorded origins
@@ -36,7 +37,8 @@ func (e epoch) compare(o epoch) int {
 	return cmp.Or(e.term.compare(o.term), cmp.Compare(e.changes, o.changes))
 }
 
-// history records which voters have the decisions of one cluster. Its slices are never changed in place.
+// history records which voters have the decisions of one cluster. Its slices are never changed in
+// place.
 type history struct {
 	origins []uint64 // the writer IDs of the first coordinators of this cluster and of the clusters merged into it
 	epoch   epoch
@@ -56,8 +58,9 @@ func (h history) lists(id uint64) bool { return slices.Contains(h.voters, id) }
 
 func (h history) isUnnamed() bool { return slices.Equal(h.origins, []uint64{unnamed}) }
 
-// isSame reports whether two histories describe the same cluster. The history of a log matches every history, because a log succeeds them
-// all. The remaining rules are the ones that older nodes use.
+// isSame reports whether two histories describe the same cluster. The history of a log matches
+// every history, because a log succeeds them all. The remaining rules are the ones that older nodes
+// use.
 func (h history) isSame(o history) bool {
 	if h.isLog() || o.isLog() {
 		return true
@@ -111,7 +114,8 @@ func (s *saved) histories() []history {
 	return append([]history{s.history}, s.unmerged...)
 }
 
-// allOrigins returns the origins of all histories that the node knows. A history needs all of them to be accepted as their successor.
+// allOrigins returns the origins of all histories that the node knows. A history needs all of them
+// to be accepted as their successor.
 func (s *saved) allOrigins() (origins []uint64) {
 	for _, h := range s.histories() {
 		origins = addOrigins(origins, h.origins)
@@ -122,7 +126,8 @@ func (s *saved) allOrigins() (origins []uint64) {
 	return origins
 }
 
-// learn merges a history that a peer has reported. Histories without decisions are dropped, unless none has decisions, in which case the latest is kept.
+// learn merges a history that a peer has reported. Histories without decisions are dropped, unless
+// none has decisions, in which case the latest is kept.
 func (s *saved) learn(heard history) {
 	var known []history
 	joined := heard

@@ -1,4 +1,5 @@
-// Package legacy connects the log of strict limits to older releases, which elect a coordinator instead. DESIGN.md explains the rules.
+// Package legacy connects the log of strict limits to older releases, which elect a coordinator
+// instead. DESIGN.md explains the rules.
 //
 //	legacy.go    the interface
 //	peers.go     polling peers, and finding the coordinator
@@ -76,7 +77,8 @@ type Own struct {
 	Leaving     bool
 }
 
-// Advice is the result of Bridge.Step. It describes the older nodes' election, and what this node may do because of it.
+// Advice is the result of Bridge.Step. It describes the older nodes' election, and what this node
+// may do because of it.
 type Advice struct {
 	Coordinator uint64 // the writer ID of the older node that decides requests; 0 if there is none
 	Via         uint64 // the writer of the node that gets the requests: the coordinator, or one that relays to it
@@ -123,8 +125,9 @@ func (b *Bridge) Handlers() map[gossip.Method]gossip.Handler {
 	return map[gossip.Method]gossip.Handler{peerapi.MethodElectionStatus: b.answerStatus, peerapi.MethodStoreDecisions: b.answerStore}
 }
 
-// Step starts the calls, copies and writes that are due, and does not wait for them. Call it once the node has loaded its data, after each
-// change of own, and at least every 200 ms while strict limits have no leader.
+// Step starts the calls, copies and writes that are due, and does not wait for them. Call it once
+// the node has loaded its data, after each change of own, and at least every 200 ms while strict
+// limits have no leader.
 func (b *Bridge) Step(ctx context.Context, own Own) Advice {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -157,14 +160,16 @@ func (b *Bridge) Step(ctx context.Context, own Own) Advice {
 	return advice
 }
 
-// Wait waits for the goroutines that Step has started. The context that was passed to Step must have ended.
+// Wait waits for the goroutines that Step has started. The context that was passed to Step must
+// have ended.
 func (b *Bridge) Wait() {
 	b.tasks.Wait()
 	_ = b.file.wait() // a failure is logged
 }
 
-// MayLeave reports whether this node may leave the cluster when it stops. A voter of the log must remain a member while older nodes have
-// votes, because they would otherwise elect a coordinator that lacks this node's last decisions.
+// MayLeave reports whether this node may leave the cluster when it stops. A voter of the log must
+// remain a member while older nodes have votes, because they would otherwise elect a coordinator
+// that lacks this node's last decisions.
 func (b *Bridge) MayLeave() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -172,7 +177,8 @@ func (b *Bridge) MayLeave() bool {
 	return !votes || b.survey().olderVoters() == 0
 }
 
-// Needs reports whether a member may have decisions of an older coordinator that are not in any log yet.
+// Needs reports whether a member may have decisions of an older coordinator that are not in any log
+// yet.
 func (b *Bridge) Needs(node string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

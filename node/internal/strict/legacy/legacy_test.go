@@ -26,7 +26,8 @@ type fake struct {
 	hung       bool // the peer's disk hangs, so it saves nothing
 }
 
-// cluster is the upgraded node a, and the peers b and c. At first, all three are voters and c coordinates.
+// cluster is the upgraded node a, and the peers b and c. At first, all three are voters and c
+// coordinates.
 type cluster struct {
 	*Bridge
 	t      *testing.T

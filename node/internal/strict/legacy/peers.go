@@ -59,8 +59,9 @@ func (b *Bridge) survey() *survey {
 	return s
 }
 
-// waiveReplaced records the voters that have lost their vote while unreachable, so that a takeover does not wait for them. It is called only while no
-// limit is strict. They then hold no strict decisions, and there is no coordinator that would remove them from the list of voters.
+// waiveReplaced records the voters that have lost their vote while unreachable, so that a takeover
+// does not wait for them. It is called only while no limit is strict. They then hold no strict
+// decisions, and there is no coordinator that would remove them from the list of voters.
 func (b *Bridge) waiveReplaced() {
 	clear(b.waived)
 	for _, m := range b.cfg.Peers.View().Members {
@@ -70,7 +71,8 @@ func (b *Bridge) waiveReplaced() {
 	}
 }
 
-// asks reports whether this node needs a member's status. Upgraded members matter only until the first log.
+// asks reports whether this node needs a member's status. Upgraded members matter only until the
+// first log.
 func (b *Bridge) asks(m *member) bool {
 	if m.id == b.id || m.tooOld {
 		return false
@@ -96,7 +98,8 @@ func (b *Bridge) poll(ctx context.Context, s *survey) {
 	}
 }
 
-// call exchanges statuses with an older node. An upgraded one gets an empty request, and responds with its report.
+// call exchanges statuses with an older node. An upgraded one gets an empty request, and responds
+// with its report.
 func (b *Bridge) call(ctx context.Context, m *member, p *peer) {
 	var request []byte
 	if m.older {
@@ -129,7 +132,8 @@ func (b *Bridge) encode(s status) []byte {
 	return s.encode()
 }
 
-// decode decodes a status, and advances the strict clock to the sender's reading. The caller must not hold mu.
+// decode decodes a status, and advances the strict clock to the sender's reading. The caller must
+// not hold mu.
 func (b *Bridge) decode(message []byte) (status, error) {
 	s, err := decodeStatus(message)
 	if err == nil {
@@ -172,8 +176,8 @@ func (b *Bridge) findCoordinator(s *survey) Advice {
 			advice.Term = highest.number
 		}
 	}
-	// An older node that reaches every voter claims that it can become the coordinator. Ignore that claim, because it needs the upgraded voters to accept
-	// its term, which they never do.
+	// An older node that reaches every voter claims that it can become the coordinator. Ignore that
+	// claim, because it needs the upgraded voters to accept its term, which they never do.
 	if advice.Coordinator == 0 && !s.olderCanElect() {
 		advice.Electing = false
 	}

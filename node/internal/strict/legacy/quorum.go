@@ -23,7 +23,8 @@ type member struct {
 // isRunning reports whether gossip has recently received a message from the member.
 func (m *member) isRunning() bool { return time.Since(m.HeardAt) < silence }
 
-// survey is a snapshot of the members and their statuses. Its methods apply the rules that older releases use for a takeover.
+// survey is a snapshot of the members and their statuses. Its methods apply the rules that older
+// releases use for a takeover.
 type survey struct {
 	self    status
 	hasLog  bool
@@ -39,7 +40,8 @@ func (s *survey) member(id uint64) *member {
 	return s.members[i]
 }
 
-// statusOf returns a member's status, or nil if the member is unreachable or cannot save a term because its disk is failing.
+// statusOf returns a member's status, or nil if the member is unreachable or cannot save a term
+// because its disk is failing.
 func (s *survey) statusOf(id uint64) *status {
 	m := s.member(id)
 	if m == nil || m.status == nil || m.status.failing {
@@ -58,7 +60,8 @@ func (s *survey) olderVoters() int {
 	return count(s.members, func(m *member) bool { return m.older && m.votes })
 }
 
-// isInformed reports whether a node is present and still has every decision that it confirmed in history h.
+// isInformed reports whether a node is present and still has every decision that it confirmed in
+// history h.
 func (s *survey) isInformed(id uint64, h history) bool {
 	peer := s.statusOf(id)
 	return peer != nil && peer.synced != epoch{} && peer.isElected() && peer.isSame(h)
@@ -81,8 +84,8 @@ func (s *survey) hasInformedMajority() bool {
 	return s.self.isElected()
 }
 
-// needs reports whether a member may have decisions of an older coordinator. That includes a voter that has lost its vote while unreachable, because it
-// still has its data.
+// needs reports whether a member may have decisions of an older coordinator. That includes a voter
+// that has lost its vote while unreachable, because it still has its data.
 func (s *survey) needs(m *member) bool {
 	if !m.older && !s.self.isElected() {
 		return false
@@ -91,8 +94,9 @@ func (s *survey) needs(m *member) bool {
 	return m.votes || !m.waived && slices.ContainsFunc(s.self.histories(), mayList)
 }
 
-// mayLackVoter reports whether the voter list of h may be incomplete: the last coordinator may have added a voter, confirmed decisions with
-// only that voter, and then lost the record of both together with its disk.
+// mayLackVoter reports whether the voter list of h may be incomplete: the last coordinator may have
+// added a voter, confirmed decisions with only that voter, and then lost the record of both
+// together with its disk.
 func (s *survey) mayLackVoter(h history) bool {
 	keptDisk := func(id uint64) bool { return !s.isPresent(id) || s.statusOf(id).enrolled }
 	return !keptDisk(h.epoch.term.node) && !isMajority(h.voters, keptDisk)
@@ -119,8 +123,9 @@ func (s *survey) obstacles() (missing, tooOld []string) {
 	return slices.Compact(missing), tooOld
 }
 
-// missingLeavers returns the voters to wait for after several voters were stopped together. Each of them may have seen the others leave the cluster, and
-// must not restart as if it were the whole cluster. So the absent voters are listed until a majority has returned.
+// missingLeavers returns the voters to wait for after several voters were stopped together. Each of
+// them may have seen the others leave the cluster, and must not restart as if it were the whole
+// cluster. So the absent voters are listed until a majority has returned.
 func (s *survey) missingLeavers(h history) []string {
 	returned := func(id uint64) bool {
 		peer := s.statusOf(id)

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// electionTimeout is how long several older voters may be unable to elect a coordinator before a founder takes over from them.
+// electionTimeout is how long several older voters may be unable to elect a coordinator before a
+// founder takes over from them.
 const electionTimeout = 3 * time.Second
 
 type phase uint8
@@ -31,8 +32,8 @@ type takeover struct {
 	excused     bool
 }
 
-// awaits reports whether m is a reachable older node that has not yet saved what the current phase requires. Its status shows this, because
-// an older node announces only what is on its disk.
+// awaits reports whether m is a reachable older node that has not yet saved what the current phase
+// requires. Its status shows this, because an older node announces only what is on its disk.
 func (t *takeover) awaits(m *member) bool {
 	if t == nil || !m.older || m.status == nil {
 		return false
@@ -46,8 +47,8 @@ func (t *takeover) awaits(m *member) bool {
 	return false
 }
 
-// takeOver advances the takeover as far as possible, and starts one if it is due. It reports whether the older nodes can no longer elect a
-// coordinator and this node has all their decisions.
+// takeOver advances the takeover as far as possible, and starts one if it is due. It reports
+// whether the older nodes can no longer elect a coordinator and this node has all their decisions.
 func (b *Bridge) takeOver(ctx context.Context, s *survey) bool {
 	if b.takeover != nil && b.hasFailed(s) {
 		b.abandon()
@@ -132,8 +133,8 @@ func (b *Bridge) startCopies(ctx context.Context, t *takeover) {
 	})
 }
 
-// copyFrom copies the state of all sources in parallel. After a failure it sleeps before it returns, which delays the next attempt. The
-// caller must not hold mu.
+// copyFrom copies the state of all sources in parallel. After a failure it sleeps before it
+// returns, which delays the next attempt. The caller must not hold mu.
 func (b *Bridge) copyFrom(ctx context.Context, sources []*member) error {
 	var copies errgroup.Group
 	for _, m := range sources {

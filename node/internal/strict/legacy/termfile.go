@@ -18,7 +18,8 @@ const (
 
 var errSaveHung = errors.New("the disk does not respond")
 
-// termFile writes the file `term` on a separate goroutine, so that a hung disk blocks only the callers of wait.
+// termFile writes the file `term` on a separate goroutine, so that a hung disk blocks only the
+// callers of wait.
 type termFile struct {
 	path string // "": there is no data directory, and every value counts as saved
 	log  *slog.Logger
@@ -31,7 +32,8 @@ type termFile struct {
 	err     error         // the result of the last write
 }
 
-// set starts writing s in the background, unless the file already has that content. Call it regularly, because it also retries a failed write.
+// set starts writing s in the background, unless the file already has that content. Call it
+// regularly, because it also retries a failed write.
 func (f *termFile) set(s []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

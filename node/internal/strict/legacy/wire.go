@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/codec"
 )
 
-// The released formats are sequences of varints and byte strings. Readers ignore what follows the last field.
+// The released formats are sequences of varints and byte strings. Readers ignore what follows the
+// last field.
 //
 //	term    number, writer, node                   epoch     term, changes
 //	saved   term, epoch, [voter…]                  unmerged  epoch, [voter…], [origin…]
@@ -16,7 +17,8 @@ import (
 //	file    format 1, saved, more, stamp           mark      writer, synced, [origin…]
 //	status  id, writer, saved, serial, synced, flags, clock, floor, more
 //
-// Nodes before gossip version 4 neither write nor read the section "more". Nodes before version 7 drop the stamp when they write the file.
+// Nodes before gossip version 4 neither write nor read the section "more". Nodes before version 7
+// drop the stamp when they write the file.
 const (
 	fileFormat = 1
 	stamp      = "log"
@@ -39,7 +41,8 @@ type status struct {
 	failing bool // the sender's disk is full or hung
 }
 
-// mark is a note in the journal, which states that one run of a node had synced every decision that it confirmed.
+// mark is a note in the journal, which states that one run of a node had synced every decision that
+// it confirmed.
 type mark struct {
 	writer  uint64
 	synced  epoch
@@ -70,7 +73,8 @@ func readVoters(r *codec.Reader) (ids []uint64) {
 	return ids
 }
 
-// readOrigins reads a list of origins. It fails unless the list is empty exactly when e is the zero epoch.
+// readOrigins reads a list of origins. It fails unless the list is empty exactly when e is the zero
+// epoch.
 func readOrigins(r *codec.Reader, e epoch) (origins []uint64) {
 	for range r.UpTo(maxOrigins) {
 		origins = append(origins, r.Uint())

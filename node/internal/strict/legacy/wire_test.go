@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// These are the encodings of gossip version 3. The constant more is what version 4 appends to the file and the status.
+// These are the encodings of gossip version 3. The constant more is what version 4 appends to the
+// file and the status.
 const (
 	releasedFile   = "0107ac020206ad020301030203c801"
 	releasedStatus = "03ad0207ac020206ad020301030203c8010906ad02030115e80704"
@@ -76,7 +77,8 @@ func TestReleasedBytesAreWritten(t *testing.T) {
 	}
 }
 
-// Any input that decodes must survive another round of encoding, and no history that a node learns may make its file unreadable.
+// Any input that decodes must survive another round of encoding, and no history that a node learns
+// may make its file unreadable.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{releasedFile, releasedFile + more, releasedStatus + more, releasedMark, releasedStore} {
 		f.Add(unhex(seed))

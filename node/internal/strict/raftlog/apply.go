@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
-// applyCommitted applies entries up to the store's commit index, as it advances, until ctx ends. It does not depend on Raft, so a node
-// without a leader or a writable disk still replays its log.
+// applyCommitted applies entries up to the store's commit index, as it advances, until ctx ends. It
+// does not depend on Raft, so a node without a leader or a writable disk still replays its log.
 func (r *Replica) applyCommitted(ctx context.Context) (err error) {
 	defer recoverAsLost(&err)
 	for ctx.Err() == nil {
@@ -35,7 +35,8 @@ func (r *Replica) applyCommitted(ctx context.Context) (err error) {
 	return nil
 }
 
-// applyEntries applies entries in order. If one fails, it records the error and sleeps for a tick, after which the caller retries.
+// applyEntries applies entries in order. If one fails, it records the error and sleeps for a tick,
+// after which the caller retries.
 func (r *Replica) applyEntries(ctx context.Context, applied position, entries []*pb.Entry) {
 	for _, e := range entries {
 		if err := r.apply(ctx, e); err != nil {
@@ -55,8 +56,9 @@ func (r *Replica) apply(ctx context.Context, e *pb.Entry) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	// Sync the commit index before applying a membership change, so that a restart cannot revert to the earlier members. Entries up to
-	// replayTo need no sync here, because the replica syncs them at startup, before it runs Raft.
+	// Sync the commit index before applying a membership change, so that a restart cannot revert to
+	// the earlier members. Entries up to replayTo need no sync here, because the replica syncs them
+	// at startup, before it runs Raft.
 	if isChange(e) && e.GetIndex() > r.replayTo {
 		if err := r.store.sync(ctx); err != nil {
 			return err

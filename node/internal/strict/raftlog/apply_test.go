@@ -63,7 +63,8 @@ func TestLogIsLostWithItsSnapshot(t *testing.T) {
 	})
 }
 
-// startCopying founds a cluster of three, in which the follower slow has just begun a state copy that takes 10 s.
+// startCopying founds a cluster of three, in which the follower slow has just begun a state copy
+// that takes 10 s.
 func startCopying(c *cluster) (leader, slow, other *testNode) {
 	c.limits = &limits{large: 1 << 20, full: 1 << 20}
 	leader, followers := c.found("a", "b", "c")

@@ -8,9 +8,10 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A follower that needs entries that the leader has truncated receives a Raft snapshot that contains no state. The follower copies the
-// leader's state, and then asks whether the leader still leads in the same term, because a leader that restarted meanwhile may have served
-// less than it had applied. Only then is the snapshot passed to the Raft library, which acknowledges it.
+// A follower that needs entries that the leader has truncated receives a Raft snapshot that
+// contains no state. The follower copies the leader's state, and then asks whether the leader still
+// leads in the same term, because a leader that restarted meanwhile may have served less than it
+// had applied. Only then is the snapshot passed to the Raft library, which acknowledges it.
 
 const (
 	offerTicks      = 10 // ticks between a leader's repeated offers of a snapshot, since an offer can be lost

@@ -18,8 +18,9 @@ import (
 	"github.com/openclaw/edge/node/internal/support/delay"
 )
 
-// cluster runs replicas in virtual time. A replica's state is the number of proposals that it has applied, and each proposal carries its
-// sequence number. The cluster can therefore detect a gap in a state, as well as two different entries at one index.
+// cluster runs replicas in virtual time. A replica's state is the number of proposals that it has
+// applied, and each proposal carries its sequence number. The cluster can therefore detect a gap in
+// a state, as well as two different entries at one index.
 type cluster struct {
 	t      *testing.T
 	nodes  map[string]*testNode
@@ -167,7 +168,8 @@ func (c *cluster) run(n *testNode) {
 	go func() { n.done <- r.Run(ctx) }()
 }
 
-// powerOff stops nodes at the same instant. They lose their memory, and all but a fragment of what they have not synced.
+// powerOff stops nodes at the same instant. They lose their memory, and all but a fragment of what
+// they have not synced.
 func (c *cluster) powerOff(nodes ...*testNode) {
 	for _, n := range nodes {
 		set(c, &n.replica, nil)
@@ -354,7 +356,8 @@ func (c *cluster) commit(count int, on *testNode) {
 	c.await("a commit", func() bool { return read(c, &on.state) >= leader.number })
 }
 
-// settle waits until exactly the wanted nodes are voters, and each has applied everything that any node ever applied.
+// settle waits until exactly the wanted nodes are voters, and each has applied everything that any
+// node ever applied.
 func (c *cluster) settle() (leader *testNode) {
 	c.t.Helper()
 	c.await("the voters to agree", func() bool {

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// entryOverhead is the approximate memory, in bytes, that an entry uses in addition to its data. Sizes include it, so that size limits also
-// bound a log of many small entries.
+// entryOverhead is the approximate memory, in bytes, that an entry uses in addition to its data.
+// Sizes include it, so that size limits also bound a log of many small entries.
 const entryOverhead = 160
 
 // position identifies an entry of a log, together with the members as of that entry.
@@ -49,7 +49,8 @@ type update struct {
 	entries []*pb.Entry
 }
 
-// contents is a log in memory. Elements of entries are never overwritten, so a copy of the struct stays valid.
+// contents is a log in memory. Elements of entries are never overwritten, so a copy of the struct
+// stays valid.
 type contents struct {
 	header
 	hardState
@@ -90,7 +91,8 @@ func (c *contents) membersAt(index uint64, from position) []Member {
 	return from.members
 }
 
-// accepts reports whether an update read from a file can be applied: it must leave no gap and replace no committed entry.
+// accepts reports whether an update read from a file can be applied: it must leave no gap and
+// replace no committed entry.
 func (c *contents) accepts(u update) bool {
 	if len(u.entries) == 0 {
 		return u.commit <= c.lastIndex()
@@ -116,8 +118,8 @@ func (c *contents) update(u update) {
 	c.size += sizeOf(u.entries...)
 }
 
-// rebase truncates the log up to an applied position. The newest truncated entries stay in memory until the next call, up to the number of bytes in
-// the parameter keep.
+// rebase truncates the log up to an applied position. The newest truncated entries stay in memory
+// until the next call, up to the number of bytes in the parameter keep.
 func (c *contents) rebase(to position, keep int) {
 	if to.index < c.base.index {
 		return

@@ -10,10 +10,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Only a leader calls Tick on the Raft library. Followers do not use the library's election timer, because it cannot be suspended, and it
-// waits a random time of up to twice the timeout, again after each split vote. Instead, replicas without a leader announce the last entry of
-// their logs, and the voter with the longest log campaigns first. All timers count ticks, so that a process that was paused does not
-// conclude that its peers have failed.
+// Only a leader calls Tick on the Raft library. Followers do not use the library's election timer,
+// because it cannot be suspended, and it waits a random time of up to twice the timeout, again
+// after each split vote. Instead, replicas without a leader announce the last entry of their logs,
+// and the voter with the longest log campaigns first. All timers count ticks, so that a process
+// that was paused does not conclude that its peers have failed.
 const (
 	tickEvery = 100 * time.Millisecond
 
@@ -46,12 +47,14 @@ type candidate struct {
 	heard       int    // the tick at which the announcement arrived
 }
 
-// precedes reports whether c campaigns before other. The more up-to-date log goes first, and ties are broken by node name.
+// precedes reports whether c campaigns before other. The more up-to-date log goes first, and ties
+// are broken by node name.
 func (c candidate) precedes(other candidate) bool {
 	return cmp.Or(cmp.Compare(other.term, c.term), cmp.Compare(other.index, c.index), cmp.Compare(c.node, other.node)) < 0
 }
 
-// startElectionTimer initializes the election timers. If the log has a single voter, that voter may campaign immediately.
+// startElectionTimer initializes the election timers. If the log has a single voter, that voter may
+// campaign immediately.
 func (s *session) startElectionTimer(resigned bool) {
 	s.election.leaderless = map[uint64]candidate{}
 	if countVoters(s.applied.members) == 1 {
@@ -63,7 +66,8 @@ func (s *session) startElectionTimer(resigned bool) {
 	}
 }
 
-// isMajority reports whether this replica and the voters that satisfy a condition are a majority of the voters.
+// isMajority reports whether this replica and the voters that satisfy a condition are a majority of
+// the voters.
 func (s *session) isMajority(counts func(Member) bool) bool {
 	count := 0
 	for _, m := range s.applied.members {
@@ -95,8 +99,8 @@ func (s *session) candidacy() candidate {
 	return own
 }
 
-// announce tells the other replicas that this one has no leader. It also sends to replicas whose addition to the log has not been applied
-// here yet, because they may need this replica's vote.
+// announce tells the other replicas that this one has no leader. It also sends to replicas whose
+// addition to the log has not been applied here yet, because they may need this replica's vote.
 func (s *session) announce() {
 	own := s.candidacy()
 	s.election.announced = own
@@ -113,8 +117,9 @@ func (s *session) announce() {
 	}
 }
 
-// hearAnnouncement records that the sender has no leader. If the sender is this replica's leader, it has resigned, so this replica forgets
-// it without waiting for the lease to end. A voter ignores PreVote while it has a leader, so its first announcement ends the pause between rounds.
+// hearAnnouncement records that the sender has no leader. If the sender is this replica's leader,
+// it has resigned, so this replica forgets it without waiting for the lease to end. A voter ignores
+// PreVote while it has a leader, so its first announcement ends the pause between rounds.
 func (s *session) hearAnnouncement(m message) {
 	if s.role == raft.StatePreCandidate && !s.isLeaderless(m.from) {
 		s.election.wait = min(s.election.wait, 0)
@@ -133,9 +138,11 @@ func (s *session) hearLeader(m *pb.Message) {
 	}
 }
 
-// turn returns the number of ticks that this replica waits so that the voters that precede it can campaign first. Voters that have not yet heard a
-// majority announce the loss of the leader (see candidate.ready) share a single turn, because each of them either is about to hear that, or cannot
-// receive messages and will never campaign. A replica with a slow disk lets two more turns pass, so that a faster one wins if it can.
+// turn returns the number of ticks that this replica waits so that the voters that precede it can
+// campaign first. Voters that have not yet heard a majority announce the loss of the leader (see
+// candidate.ready) share a single turn, because each of them either is about to hear that, or
+// cannot receive messages and will never campaign. A replica with a slow disk lets two more turns
+// pass, so that a faster one wins if it can.
 func (s *session) turn(own candidate) int {
 	ready, unready := 0, 0
 	for id, other := range s.election.leaderless {
@@ -154,9 +161,10 @@ func (s *session) turn(own candidate) int {
 	return turns * turnTicks
 }
 
-// postponeCampaign delays this replica's next campaign after it has voted. The delay leaves time for the election, in which the voters and
-// then the winner have to sync. It has a random part because voters that cannot reach each other have the same turn, and would otherwise
-// split the vote repeatedly.
+// postponeCampaign delays this replica's next campaign after it has voted. The delay leaves time
+// for the election, in which the voters and then the winner have to sync. It has a random part
+// because voters that cannot reach each other have the same turn, and would otherwise split the
+// vote repeatedly.
 func (s *session) postponeCampaign() {
 	s.election.wait = electionTicks + rand.IntN(2*turnTicks) + int(s.lastWrite/tickEvery)
 }
@@ -179,9 +187,10 @@ func (s *session) tickElection() {
 	}
 }
 
-// tickLeader advances a leader's timers, and resigns if the leader cannot apply entries, has a full log, or has lost contact with a majority. It does
-// not rely on CheckQuorum, which takes up to two periods. During that time, the heartbeats of a leader that can send but not receive would keep the
-// others from replacing it.
+// tickLeader advances a leader's timers, and resigns if the leader cannot apply entries, has a full
+// log, or has lost contact with a majority. It does not rely on CheckQuorum, which takes up to two
+// periods. During that time, the heartbeats of a leader that can send but not receive would keep
+// the others from replacing it.
 func (s *session) tickLeader() {
 	e := &s.election
 	e.silence = 0
@@ -206,8 +215,8 @@ func (s *session) tickFollower() {
 	}
 }
 
-// acceptHandover passes a leader's request to take over to the library. It waits until all changes of members are applied, because the library
-// ignores the request before that.
+// acceptHandover passes a leader's request to take over to the library. It waits until all changes
+// of members are applied, because the library ignores the request before that.
 func (s *session) acceptHandover() {
 	m := s.election.handover
 	if m == nil || s.changePending() {
@@ -219,8 +228,9 @@ func (s *session) acceptHandover() {
 	}
 }
 
-// campaignIfDue starts a campaign if there is no leader and it is this replica's turn. All committed entries must be applied first, because
-// a leader that cannot apply them cannot decide requests.
+// campaignIfDue starts a campaign if there is no leader and it is this replica's turn. All
+// committed entries must be applied first, because a leader that cannot apply them cannot decide
+// requests.
 func (s *session) campaignIfDue() {
 	if s.leader != raft.None {
 		return

@@ -17,14 +17,15 @@ import (
 const ManifestSuffix = ".manifest"
 
 const (
-	// maxLead bounds how far the log's number can be ahead of the manifest's, which a crash leaves behind by a few. A log file beyond that is an
-	// operator's copy that is named after a date.
+	// maxLead bounds how far the log's number can be ahead of the manifest's, which a crash leaves
+	// behind by a few. A log file beyond that is an operator's copy that is named after a date.
 	maxLead = 1 << 20
 	// headSize is the number of bytes that are read to recognize a log file.
 	headSize = 64 << 10
 )
 
-// file is a log on disk: of the log files in a directory, the one with the highest number. Other files there are left alone. Store.io guards it.
+// file is a log on disk: of the log files in a directory, the one with the highest number. Other
+// files there are left alone. Store.io guards it.
 type file struct {
 	dir      string
 	syncHook atomic.Pointer[func(*os.File) error]
@@ -51,8 +52,9 @@ func Files(dir string) (paths []string, err error) {
 	return paths, err
 }
 
-// listLogs returns the numbers of the log files in dir, in ascending order. known is the number of a file that the node is known to have written,
-// or 0. That file is listed however damaged it is. The others are recognized by their content.
+// listLogs returns the numbers of the log files in dir, in ascending order. known is the number of
+// a file that the node is known to have written, or 0. That file is listed however damaged it is.
+// The others are recognized by their content.
 func listLogs(dir string, known uint64) ([]uint64, error) {
 	numbers, err := numbered.List(dir, "")
 	return slices.DeleteFunc(numbers, func(number uint64) bool {
@@ -63,7 +65,8 @@ func listLogs(dir string, known uint64) ([]uint64, error) {
 	}), err
 }
 
-// mayBeLog reports whether a file starts like a log, or the disk fails to read it. A file that the node has no permission to read is not its own.
+// mayBeLog reports whether a file starts like a log, or the disk fails to read it. A file that the
+// node has no permission to read is not its own.
 func mayBeLog(path string) bool {
 	head, err := datafile.Read(path, headSize)
 	if err != nil {
@@ -72,7 +75,8 @@ func mayBeLog(path string) bool {
 	return startsLikeLog(head)
 }
 
-// readManifest returns the zero value if the manifest is missing, which is possible because it is never synced.
+// readManifest returns the zero value if the manifest is missing, which is possible because it is
+// never synced.
 func readManifest(dir string) manifest {
 	b, _ := datafile.Read(dir+ManifestSuffix, 64)
 	return decodeManifest(b)
@@ -157,7 +161,8 @@ func (f *file) create(path string, content []byte) error {
 	return err
 }
 
-// deleteOlder removes the log files before the current one, which has replaced previous. It ignores errors, because the next call tries again.
+// deleteOlder removes the log files before the current one, which has replaced previous. It ignores
+// errors, because the next call tries again.
 func (f *file) deleteOlder(previous uint64) {
 	numbers, _ := listLogs(f.dir, previous)
 	for _, number := range numbers {
@@ -167,7 +172,8 @@ func (f *file) deleteOlder(previous uint64) {
 	}
 }
 
-// deleteUnfinished removes the temporary files that crashes have left. One whose data never reached the disk is recognized by having the next number.
+// deleteUnfinished removes the temporary files that crashes have left. One whose data never reached
+// the disk is recognized by having the next number.
 func (f *file) deleteUnfinished() {
 	numbers, _ := numbered.List(f.dir, datafile.Unfinished)
 	for _, number := range numbers {
@@ -179,8 +185,9 @@ func (f *file) deleteUnfinished() {
 	}
 }
 
-// append writes records to the end of the file, and syncs them if sync is true. After an error it closes the file, which must then be
-// replaced: the kernel may have dropped the dirty pages, so a second sync would prove nothing.
+// append writes records to the end of the file, and syncs them if sync is true. After an error it
+// closes the file, which must then be replaced: the kernel may have dropped the dirty pages, so a
+// second sync would prove nothing.
 func (f *file) append(records []byte, sync bool) error {
 	_, err := f.out.WriteAt(records, f.size)
 	if err == nil && sync {

@@ -8,8 +8,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A log file is fileMagic, a record with the header, and a record for each update. The manifest is one record. Records are framed like those of
-// the journal: integers are big endian, and the checksum covers length and body.
+// A log file is fileMagic, a record with the header, and a record for each update. The manifest is
+// one record. Records are framed like those of the journal: integers are big endian, and the
+// checksum covers length and body.
 //
 //	┌─────────────┬────────────┬──────┐
 //	│ CRC-32C (4) │ length (4) │ body │
@@ -33,7 +34,8 @@ func appendRecord(b []byte, appendBody func([]byte) []byte) []byte {
 	return b
 }
 
-// cutRecord returns the body of the record at the start of b. It is empty if the record is incomplete or damaged.
+// cutRecord returns the body of the record at the start of b. It is empty if the record is
+// incomplete or damaged.
 func cutRecord(b []byte) (body, rest []byte) {
 	if len(b) < recordHeader {
 		return nil, b
@@ -89,7 +91,8 @@ func decodeUpdate(b []byte) (update, error) {
 	return u, r.end()
 }
 
-// encodeFile returns the file content for a log. Each entry gets its own record, so that the longest possible prefix survives damage.
+// encodeFile returns the file content for a log. Each entry gets its own record, so that the
+// longest possible prefix survives damage.
 func encodeFile(c *contents) []byte {
 	b := appendRecord([]byte(fileMagic), c.header.appendTo)
 	b = appendRecord(b, update{hardState: hardState{c.term, c.vote, c.base.index}}.appendTo)
@@ -101,7 +104,8 @@ func encodeFile(c *contents) []byte {
 	return b
 }
 
-// startsLikeLog reports whether head is the start of a log file. Either the magic or the header record may be damaged.
+// startsLikeLog reports whether head is the start of a log file. Either the magic or the header
+// record may be damaged.
 func startsLikeLog(head []byte) bool {
 	if len(head) < len(fileMagic) {
 		return false
@@ -110,12 +114,14 @@ func startsLikeLog(head []byte) bool {
 	return bytes.HasPrefix(head, []byte(fileMagic)) || len(body) > 0
 }
 
-// isUnwritten reports whether head is what a crash can leave of a new file before its magic is on disk: a part of the magic, and zeros.
+// isUnwritten reports whether head is what a crash can leave of a new file before its magic is on
+// disk: a part of the magic, and zeros.
 func isUnwritten(head []byte) bool {
 	return bytes.HasPrefix([]byte(fileMagic), bytes.TrimRight(head, "\x00"))
 }
 
-// decodeFile decodes a file up to its first unusable record. intact is the size of the decoded prefix in bytes, or 0 if the header is unusable.
+// decodeFile decodes a file up to its first unusable record. intact is the size of the decoded
+// prefix in bytes, or 0 if the header is unusable.
 func decodeFile(b []byte) (c contents, intact int64) {
 	rest, ok := bytes.CutPrefix(b, []byte(fileMagic))
 	body, rest := cutRecord(rest)
@@ -135,8 +141,8 @@ func decodeFile(b []byte) (c contents, intact int64) {
 	}
 }
 
-// manifest records a lower bound on the synced size of a log file. A bad record below that size is damage, whereas one beyond it is a write
-// that a power failure interrupted.
+// manifest records a lower bound on the synced size of a log file. A bad record below that size is
+// damage, whereas one beyond it is a write that a power failure interrupted.
 type manifest struct {
 	number uint64
 	size   int64

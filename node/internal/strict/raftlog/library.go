@@ -86,7 +86,8 @@ func (s storage) LastIndex() (uint64, error) {
 	return c.lastIndex(), nil
 }
 
-// Snapshot returns a Raft snapshot with only the applied position and the members. The follower then copies a state that is at least as new.
+// Snapshot returns a Raft snapshot with only the applied position and the members. The follower
+// then copies a state that is at least as new.
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	p := *s.applied
 	metadata := &pb.SnapshotMetadata{Index: new(p.index), Term: new(p.term), ConfState: confState(p.members)}

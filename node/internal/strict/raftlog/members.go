@@ -34,8 +34,9 @@ type membership struct {
 	helloDue bool
 	keptIn   uint64 // the term whose leader has told this replica that it remains a voter when it stops
 
-	// A new roll call begins with each new leader and each request to leave. Only peers that have sent a message in the current roll call count as
-	// live, so that a voter is not allowed to leave on the assumption that a peer that has just died is still there.
+	// A new roll call begins with each new leader and each request to leave. Only peers that have
+	// sent a message in the current roll call count as live, so that a voter is not allowed to
+	// leave on the assumption that a peer that has just died is still there.
 	rollCall, rollCallBegan int
 
 	due          bool      // the leader has to call nextChange again
@@ -70,8 +71,8 @@ func (s *session) notePeer(from message) {
 	}
 }
 
-// nodeOf returns the node name for a Raft ID, or "" if the ID is unknown. It also finds replicas whose addition to the log has not been
-// applied here yet.
+// nodeOf returns the node name for a Raft ID, or "" if the ID is unknown. It also finds replicas
+// whose addition to the log has not been applied here yet.
 func (s *session) nodeOf(id uint64) string {
 	if m, ok := findMember(s.applied.members, id); ok {
 		return m.Node
@@ -101,8 +102,9 @@ func (s *session) tickMembers() {
 	}
 }
 
-// invite asks the nodes that should vote (see Replica.SetVoters) to introduce themselves if the leader is not one of them. They announce themselves
-// only to each other, so the leader would not learn of them otherwise.
+// invite asks the nodes that should vote (see Replica.SetVoters) to introduce themselves if the
+// leader is not one of them. They announce themselves only to each other, so the leader would not
+// learn of them otherwise.
 func (s *session) invite() {
 	wanted := *s.membership.wanted
 	if s.leads() && len(wanted) > 0 && !wanted[s.self.Node] {
@@ -199,7 +201,8 @@ func (s *session) stateOf(member Member) replicaState {
 	return replicaState{Member: member, wanted: wanted && !p.leaving, leaving: p.leaving, live: live, impaired: p.impaired}
 }
 
-// changeMembers makes the leader carry out the next membership change, if one is needed, and answers the replicas that are leaving.
+// changeMembers makes the leader carry out the next membership change, if one is needed, and
+// answers the replicas that are leaving.
 func (s *session) changeMembers() {
 	m := &s.membership
 	replicas := s.survey()
@@ -235,8 +238,9 @@ func (s *session) proposeChange(change pb.ConfChangeType, member Member) {
 	_ = s.node.ProposeConfChange(cc) // a dropped change is planned again
 }
 
-// sendVerdicts tells the replicas that are leaving whether they have been removed or must keep their votes. They cannot learn this from
-// their own logs: a removed member gets no more entries, and must not stop before the leader has synced the commit of its removal.
+// sendVerdicts tells the replicas that are leaving whether they have been removed or must keep
+// their votes. They cannot learn this from their own logs: a removed member gets no more entries,
+// and must not stop before the leader has synced the commit of its removal.
 func (s *session) sendVerdicts(replicas []replicaState, keepVotes bool) {
 	kept := message{kind: kindKept, term: s.hard.term}
 	for _, r := range replicas {

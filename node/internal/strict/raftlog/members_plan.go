@@ -17,7 +17,8 @@ type replicaState struct {
 
 func (r replicaState) votes() bool { return r.joined && !r.Learner }
 
-// eligible reports whether the replica may be added as a learner, be promoted to a voter, or become the leader.
+// eligible reports whether the replica may be added as a learner, be promoted to a voter, or become
+// the leader.
 func (r replicaState) eligible() bool { return r.wanted && r.live && !r.impaired }
 
 type action int
@@ -31,14 +32,16 @@ const (
 	awaitLearner // nothing can be done until a learner has caught up
 )
 
-// nextChange returns a leader's next step towards the wanted voters. No step leaves the voters without a live majority.
+// nextChange returns a leader's next step towards the wanted voters. No step leaves the voters
+// without a live majority.
 func nextChange(replicas []replicaState) (action, Member) {
 	for _, r := range replicas {
 		if r.Learner && r.eligible() && r.caughtUp {
 			return promote, r.Member
 		}
 	}
-	// Remove dead members first, because that shrinks the majority, and so may allow a live one to be removed.
+	// Remove dead members first, because that shrinks the majority, and so may allow a live one to
+	// be removed.
 	for _, live := range []bool{false, true} {
 		for _, r := range replicas {
 			unwanted := r.joined && !r.wanted && !r.leader
@@ -66,9 +69,10 @@ func nextChange(replicas []replicaState) (action, Member) {
 	return noAction, Member{}
 }
 
-// isDispensable reports whether a member can be removed, which requires a live majority among the other voters. A voter that is stopping
-// also requires a live majority among the voters that stay. Without that majority the log will stop anyway, and if the stopping node remains a voter,
-// more combinations of restarted nodes can form a majority later.
+// isDispensable reports whether a member can be removed, which requires a live majority among the
+// other voters. A voter that is stopping also requires a live majority among the voters that stay.
+// Without that majority the log will stop anyway, and if the stopping node remains a voter, more
+// combinations of restarted nodes can form a majority later.
 func isDispensable(member replicaState, replicas []replicaState) bool {
 	if member.Learner {
 		return true

@@ -21,7 +21,8 @@ const (
 	kinds
 )
 
-// message is what replicas send to each other. In a Raft snapshot, the Data field holds the list of members. The wire format is:
+// message is what replicas send to each other. In a Raft snapshot, the Data field holds the list of
+// members. The wire format is:
 //
 //	kind | log | from | leaving | impaired | term | index | raftpb.Message (kindRaft only)
 type message struct {

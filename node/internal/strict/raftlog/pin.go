@@ -5,11 +5,13 @@ import (
 	"math"
 )
 
-// After copying the leader's state, a follower needs the entries that were committed during the copy. If the leader freed them at its
-// snapshots, a copy that takes longer than two snapshots would be repeated for as long as requests arrive. The leader therefore pins those
-// entries in memory. Its file is truncated as usual.
+// After copying the leader's state, a follower needs the entries that were committed during the
+// copy. If the leader freed them at its snapshots, a copy that takes longer than two snapshots
+// would be repeated for as long as requests arrive. The leader therefore pins those entries in
+// memory. Its file is truncated as usual.
 
-// pinTicks is how long entries stay pinned after a follower has finished copying the state, so that it can fetch them.
+// pinTicks is how long entries stay pinned after a follower has finished copying the state, so that
+// it can fetch them.
 const pinTicks = 100
 
 // pin keeps the entries after an index in memory.

@@ -1,5 +1,6 @@
-// Package raftlog is one replica of one Raft log. A Store holds the log, and a Replica runs the protocol on it. The package knows nothing of
-// gossip or limits: entries are opaque, and peers are node names. See DESIGN.md.
+// Package raftlog is one replica of one Raft log. A Store holds the log, and a Replica runs the
+// protocol on it. The package knows nothing of gossip or limits: entries are opaque, and peers are
+// node names. See DESIGN.md.
 package raftlog
 
 import (
@@ -13,7 +14,8 @@ import (
 const MaxEntry = 7 << 20
 
 var (
-	// ErrDropped means that a proposal was not appended. Every later proposal for the same term is dropped too.
+	// ErrDropped means that a proposal was not appended. Every later proposal for the same term is
+	// dropped too.
 	ErrDropped = errors.New("this node does not lead the log in that term")
 	// ErrSealed means that the replica must not vote in this log again.
 	ErrSealed = errors.New("the log is sealed")
@@ -31,7 +33,8 @@ type Member struct {
 	Learner bool
 }
 
-// Entry is an entry of the log. Data is read-only. It is empty in the first entry of each term, and in a change of members.
+// Entry is an entry of the log. Data is read-only. It is empty in the first entry of each term, and
+// in a change of members.
 type Entry struct {
 	Index, Term uint64
 	Data        []byte
@@ -43,9 +46,10 @@ type Origin struct {
 	Self Member // with an ID that has never been used in this log
 	Note []byte // opaque data that the Store keeps for the caller; see Info.Note
 
-	// Voters and Term must be the same on all founding voters, and each of those must already have the founding state on its disk. The first
-	// leader gets a term higher than Term. If Voters is empty, the replica starts empty and gets the state through Config.Copy. It then asks
-	// the leader to add it, unless Self is a founding voter.
+	// Voters and Term must be the same on all founding voters, and each of those must already have
+	// the founding state on its disk. The first leader gets a term higher than Term. If Voters is
+	// empty, the replica starts empty and gets the state through Config.Copy. It then asks the
+	// leader to add it, unless Self is a founding voter.
 	Voters []Member
 	Term   uint64
 }
@@ -65,7 +69,8 @@ type Info struct {
 	LastMembers         []Member // as of LastIndex
 }
 
-// Snapshot identifies the local snapshot that has replaced the start of a log. The zero value means none.
+// Snapshot identifies the local snapshot that has replaced the start of a log. The zero value means
+// none.
 type Snapshot struct {
 	Writer uint64 // identifies the run of the node that saved the snapshot
 	Values int    // the number of files in the snapshot
@@ -76,21 +81,26 @@ type Config struct {
 	Store  *Store // must hold a log that is neither sealed nor lost
 	Logger *slog.Logger
 
-	// Send passes a message to Receive on another node. It must not block, may drop messages, and may keep msg.
+	// Send passes a message to Receive on another node. It must not block, may drop messages, and
+	// may keep msg.
 	Send func(node string, msg []byte)
 
-	// Apply merges a committed entry. One goroutine calls it, in order. After a restart, it begins with the first entry that no snapshot has
-	// replaced. After an error it is retried, and the replica neither leads nor campaigns until it succeeds.
+	// Apply merges a committed entry. One goroutine calls it, in order. After a restart, it begins
+	// with the first entry that no snapshot has replaced. After an error it is retried, and the
+	// replica neither leads nor campaigns until it succeeds.
 	Apply func(Entry) error
 
-	// Copy merges all state that another node has applied, and syncs it. It may run at the same time as Apply.
+	// Copy merges all state that another node has applied, and syncs it. It may run at the same
+	// time as Apply.
 	Copy func(ctx context.Context, node string) error
 
-	// Skipped is called between two calls of Apply when a copy has replaced the entries up to index. Optional.
+	// Skipped is called between two calls of Apply when a copy has replaced the entries up to
+	// index. Optional.
 	Skipped func(index, term uint64)
 
-	// Alone reports whether the cluster has no other member, not even a non-voter. The only member of a log then applies entries up to 200 ms
-	// before it syncs them. It is called for each write. Optional.
+	// Alone reports whether the cluster has no other member, not even a non-voter. The only member
+	// of a log then applies entries up to 200 ms before it syncs them. It is called for each write.
+	// Optional.
 	Alone func() bool
 
 	// Changed is called when Status has changed. It must not block. Optional.

@@ -65,8 +65,9 @@ func New(cfg Config) *Replica {
 	return r
 }
 
-// Run runs the replica. It returns nil when ctx ends, ErrSealed if the log is sealed, and ErrLost if the log is lost or after a panic. It
-// may be called only once. The table shows its parts, what they do, and how long they run:
+// Run runs the replica. It returns nil when ctx ends, ErrSealed if the log is sealed, and ErrLost
+// if the log is lost or after a panic. It may be called only once. The table shows its parts, what
+// they do, and how long they run:
 //
 //	apply    calls Config.Apply                      until Run returns
 //	session  owns Raft's state, on this goroutine    until the disk fails or the leader resigns; then another one starts
@@ -100,8 +101,8 @@ func (r *Replica) Run(ctx context.Context) error {
 	return nil
 }
 
-// runSessions runs one session after another, restarting Raft from the store after a resignation or a disk failure. To the other members,
-// each new session looks like a restart of the node.
+// runSessions runs one session after another, restarting Raft from the store after a resignation or
+// a disk failure. To the other members, each new session looks like a restart of the node.
 func (r *Replica) runSessions(ctx context.Context) error {
 	resigned := false
 	for r.awaitDisk(ctx) {
@@ -179,8 +180,9 @@ func (r *Replica) takeInbox() []message {
 	return inbox
 }
 
-// Propose queues an entry without blocking, and retains data. The committed proposals of a term must be a prefix of all its proposals, so a
-// leader that has to drop one rejects all later ones and resigns.
+// Propose queues an entry without blocking, and retains data. The committed proposals of a term
+// must be a prefix of all its proposals, so a leader that has to drop one rejects all later ones
+// and resigns.
 func (r *Replica) Propose(term uint64, data []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -222,8 +224,9 @@ func (r *Replica) closeTerm() {
 	r.closed = true
 }
 
-// SetVoters sets the nodes that should vote, whether or not they are reachable. A leader adds the listed nodes that run a replica, and
-// removes all other members. An empty list keeps the current members. A replica without a leader announces itself to these nodes.
+// SetVoters sets the nodes that should vote, whether or not they are reachable. A leader adds the
+// listed nodes that run a replica, and removes all other members. An empty list keeps the current
+// members. A replica without a leader announces itself to these nodes.
 func (r *Replica) SetVoters(nodes []string) {
 	voters := make(map[string]bool, len(nodes))
 	for _, node := range nodes {
@@ -235,8 +238,9 @@ func (r *Replica) SetVoters(nodes []string) {
 	}
 }
 
-// Leave hands over leadership, and asks for this replica to be removed from the log's members. It returns when that has happened, when the other voters
-// need this replica's vote, or when ctx ends. The replica does not join again.
+// Leave hands over leadership, and asks for this replica to be removed from the log's members. It
+// returns when that has happened, when the other voters need this replica's vote, or when ctx ends.
+// The replica does not join again.
 func (r *Replica) Leave(ctx context.Context) (removed bool) {
 	r.leaving.Store(true)
 	notify(r.wake)
@@ -248,8 +252,8 @@ func (r *Replica) Leave(ctx context.Context) (removed bool) {
 	}
 }
 
-// Yield hands over leadership, but keeps this replica's vote. It returns when the replica does not lead, or when ctx ends. The replica does not
-// lead again.
+// Yield hands over leadership, but keeps this replica's vote. It returns when the replica does not
+// lead, or when ctx ends. The replica does not lead again.
 func (r *Replica) Yield(ctx context.Context) {
 	r.yielding.Store(true)
 	notify(r.wake)

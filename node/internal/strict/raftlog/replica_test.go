@@ -115,8 +115,9 @@ func TestFailoverTakesOneElection(t *testing.T) {
 	}
 }
 
-// Voters campaign in the order of their names, and the two that fail here would be first. Only the last voter has the last entry. The election must wait
-// neither for the failed voters nor for those with a shorter log.
+// Voters campaign in the order of their names, and the two that fail here would be first. Only the
+// last voter has the last entry. The election must wait neither for the failed voters nor for those
+// with a shorter log.
 func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
 	for name, test := range map[string]struct {
 		drops  func(from, to bool) bool // whether to drop a message, given whether its sender and its recipient have failed
@@ -154,7 +155,8 @@ func TestCandidateAsksAgainWhenAVoterLosesItsLeader(t *testing.T) {
 			early, late := followers[0], followers[1]
 			began := time.Now()
 			var announced time.Time
-			// The leader receives nothing. One follower hears that it resigns; the other hears only its heartbeats, and those for longer.
+			// The leader receives nothing. One follower hears that it resigns; the other hears only
+			// its heartbeats, and those for longer.
 			set(c, &c.drop, func(from, to string, m message) bool {
 				if from == late.name && (m.kind == kindLeaderless || m.kind == kindCandidate) {
 					announced = cmp.Or(announced, time.Now())

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// locked calls the function do while holding the lock s.io. It returns errHung if ctx ends before the lock is free.
+// locked calls the function do while holding the lock s.io. It returns errHung if ctx ends before
+// the lock is free.
 func (s *Store) locked(ctx context.Context, do func() error) (err error) {
 	select {
 	case s.io <- struct{}{}:
@@ -44,7 +45,8 @@ func recoverAsLost(err *error) {
 	}
 }
 
-// edit applies the function change to the in-memory log while holding mu. It signals if the commit index has risen, or if the log has grown large.
+// edit applies the function change to the in-memory log while holding mu. It signals if the commit
+// index has risen, or if the log has grown large.
 func (s *Store) edit(change func(*contents)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,7 +66,8 @@ func (s *Store) edit(change func(*contents)) {
 	}
 }
 
-// rewrite saves the changed log in a new file, and then makes the same change in memory. Caller holds io.
+// rewrite saves the changed log in a new file, and then makes the same change in memory. Caller
+// holds io.
 func (s *Store) rewrite(change func(*contents)) error {
 	next, _ := s.view()
 	next.entries = slices.Clip(next.entries)
@@ -90,8 +93,9 @@ func (s *Store) reset(h header) error {
 	})
 }
 
-// save writes updates to the file, or only the commit index if there are none. The first save after a start or an error replaces the file,
-// which drops a partially written last record and syncs whatever was only in the page cache. Caller holds io.
+// save writes updates to the file, or only the commit index if there are none. The first save after
+// a start or an error replaces the file, which drops a partially written last record and syncs
+// whatever was only in the page cache. Caller holds io.
 func (s *Store) save(updates []update, sync bool) error {
 	if len(updates) == 0 {
 		c, _ := s.view()
@@ -145,7 +149,8 @@ func (s *Store) commitTo(index uint64) {
 	s.edit(func(c *contents) { c.commit = max(c.commit, index) })
 }
 
-// setApplied records the applied position. If the store has no directory, it also truncates the log, because there is no snapshot to wait for.
+// setApplied records the applied position. If the store has no directory, it also truncates the
+// log, because there is no snapshot to wait for.
 func (s *Store) setApplied(p position) {
 	s.edit(func(c *contents) {
 		s.applied = p
@@ -155,7 +160,8 @@ func (s *Store) setApplied(p position) {
 	})
 }
 
-// markLost marks the log as lost, in memory and on disk. The mark in memory takes effect even if the write fails.
+// markLost marks the log as lost, in memory and on disk. The mark in memory takes effect even if
+// the write fails.
 func (s *Store) markLost(ctx context.Context) error {
 	mark := func(c *contents) { c.lost = true }
 	s.edit(mark)

@@ -10,7 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// session is one run of the Raft library on the store. One goroutine owns it, and never waits for the disk, the network or Config.Apply.
+// session is one run of the Raft library on the store. One goroutine owns it, and never waits for
+// the disk, the network or Config.Apply.
 type session struct {
 	*Replica
 	node  *raft.RawNode
@@ -36,8 +37,9 @@ type session struct {
 	pins       map[string]pin // by follower: the entries that stay in memory for it
 }
 
-// runSession runs Raft until ctx ends or the leader resigns, and then returns nil. It returns an error if the disk fails or Raft panics. If
-// resigned is true, the other voters get the first chance to campaign.
+// runSession runs Raft until ctx ends or the leader resigns, and then returns nil. It returns an
+// error if the disk fails or Raft panics. If resigned is true, the other voters get the first
+// chance to campaign.
 func runSession(ctx context.Context, r *Replica, resigned bool) (err error) {
 	defer recoverAsLost(&err)
 	c, applied := r.store.view()
@@ -114,7 +116,8 @@ func (s *session) leads() bool { return s.role == raft.StateLeader }
 
 func (s *session) mayLead() bool { return s.impaired == nil && !s.yielding.Load() }
 
-// step passes a message to the library. It ignores errors, which only mean that the sender is not a member.
+// step passes a message to the library. It ignores errors, which only mean that the sender is not a
+// member.
 func (s *session) step(m *pb.Message) { _ = s.node.Step(m) }
 
 func (s *session) receive(ctx context.Context, m message) {
@@ -161,8 +164,9 @@ func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
 	s.step(m)
 }
 
-// commitEarly raises the commit index in an incoming append to its last entry, if the leader and this follower form a majority. This is safe
-// because the leader has already synced the entries, and this follower applies them only after its own sync.
+// commitEarly raises the commit index in an incoming append to its last entry, if the leader and
+// this follower form a majority. This is safe because the leader has already synced the entries,
+// and this follower applies them only after its own sync.
 func (s *session) commitEarly(m *pb.Message) {
 	if len(m.Entries) == 0 || s.changePending() || slices.ContainsFunc(m.Entries, isChange) {
 		return
@@ -244,9 +248,10 @@ func (s *session) noteState(ready raft.Ready) {
 	}
 }
 
-// queueApply records a request from the library to apply entries. If the last entry is from the current term, the entries may be applied
-// immediately. An entry from an older term may have been committed by a commitEarly that is not synced yet, so it is applied only after the
-// writer has saved the commit index.
+// queueApply records a request from the library to apply entries. If the last entry is from the
+// current term, the entries may be applied immediately. An entry from an older term may have been
+// committed by a commitEarly that is not synced yet, so it is applied only after the writer has
+// saved the commit index.
 func (s *session) queueApply(m *pb.Message) {
 	s.applying = append(s.applying, m)
 	if last := m.Entries[len(m.Entries)-1]; last.GetTerm() == s.hard.term {
@@ -254,7 +259,8 @@ func (s *session) queueApply(m *pb.Message) {
 	}
 }
 
-// followStore tells the library which entries have been applied, frees the entries that the library no longer reads, and updates s.impaired.
+// followStore tells the library which entries have been applied, frees the entries that the library
+// no longer reads, and updates s.impaired.
 func (s *session) followStore() {
 	c, applied := s.store.view()
 	for len(s.applying) > 0 {

@@ -143,8 +143,8 @@ func TestLogStaysBoundedWhileVoterIsDown(t *testing.T) {
 	}
 }
 
-// snapshotLargeLogs takes a snapshot on each running node whose store asks for one. It returns the size in bytes of the largest log
-// directory before those snapshots.
+// snapshotLargeLogs takes a snapshot on each running node whose store asks for one. It returns the
+// size in bytes of the largest log directory before those snapshots.
 func snapshotLargeLogs(c *cluster) (largest int64) {
 	for _, n := range c.running() {
 		largest = max(largest, dirSize(n.dir))

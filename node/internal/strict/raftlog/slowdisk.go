@@ -8,12 +8,14 @@ import (
 )
 
 const (
-	// slowSync is the duration from which a sync is slow. A request has 3 s, and can wait for two syncs of the leader and a round trip.
+	// slowSync is the duration from which a sync is slow. A request has 3 s, and can wait for two
+	// syncs of the leader and a round trip.
 	slowSync = time.Second
-	// slowFor is the time after a slow sync in which a fast one does not show that the disk has recovered.
+	// slowFor is the time after a slow sync in which a fast one does not show that the disk has
+	// recovered.
 	slowFor = 10 * time.Second
-	// fasterBy is how many times as fast as the leader's own sync the other voters must confirm an entry to count as faster. The margin keeps
-	// equally slow disks from passing the leadership around.
+	// fasterBy is how many times as fast as the leader's own sync the other voters must confirm an
+	// entry to count as faster. The margin keeps equally slow disks from passing the leadership around.
 	fasterBy = 3
 )
 
@@ -32,9 +34,10 @@ func (r *Replica) noteSync(d time.Duration) {
 	}
 }
 
-// race compares a leader's disk with those of the other voters. After a slow sync, the leader sends the entries, and waits for a fraction of
-// the time that it took itself. Voters that confirm them by then are faster, even with the round trip. They need not report their speed, so
-// this also works with nodes of older releases.
+// race compares a leader's disk with those of the other voters. After a slow sync, the leader sends
+// the entries, and waits for a fraction of the time that it took itself. Voters that confirm them
+// by then are faster, even with the round trip. They need not report their speed, so this also
+// works with nodes of older releases.
 type race struct {
 	index uint64 // the last entry of the slow sync; 0: there is no race
 	ends  int    // the tick at which the time is up
@@ -50,7 +53,8 @@ func (s *session) startRace(d time.Duration) {
 	}
 }
 
-// tickRace makes a leader resign if it has lost a race, and its next sync is slow too. It does not hand over, because that would wait for its disk.
+// tickRace makes a leader resign if it has lost a race, and its next sync is slow too. It does not
+// hand over, because that would wait for its disk.
 func (s *session) tickRace() {
 	if s.race.index != 0 && s.ticks <= s.race.ends {
 		confirmed := 0

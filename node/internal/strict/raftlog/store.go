@@ -29,9 +29,10 @@ type limits struct {
 	keep  int // size of the truncated entries that stay in memory, so that a slow follower needs no copy
 }
 
-// Store holds at most one log. A node has one Store for its whole run. It is safe for concurrent use, except that Create, Seal and Discard
-// must not be called while a Replica runs. If one of those returns because its context ended, it may still take effect, but it does so
-// before any later call.
+// Store holds at most one log. A node has one Store for its whole run. It is safe for concurrent
+// use, except that Create, Seal and Discard must not be called while a Replica runs. If one of
+// those returns because its context ended, it may still take effect, but it does so before any
+// later call.
 type Store struct {
 	log       *slog.Logger
 	limits    limits
@@ -65,12 +66,14 @@ func NewStore(dir string, log *slog.Logger) *Store {
 	}
 }
 
-// SetExtra registers a function that encodes applied state that snapshots and copies do not persist. The store saves its result whenever it
-// drops entries. Call SetExtra before Load.
+// SetExtra registers a function that encodes applied state that snapshots and copies do not
+// persist. The store saves its result whenever it drops entries. Call SetExtra before Load.
 func (s *Store) SetExtra(encode func() []byte) { s.extra = encode }
 
-// Load reads the log from the directory and returns the extra state (see SetExtra) that was saved last. It must be called before any change. The function
-// intact reports whether the snapshot that the log builds on was restored. If it is nil, the store ignores the directory and keeps the log only in memory.
+// Load reads the log from the directory and returns the extra state (see SetExtra) that was saved
+// last. It must be called before any change. The function intact reports whether the snapshot that
+// the log builds on was restored. If it is nil, the store ignores the directory and keeps the log
+// only in memory.
 //
 // An error says why Info.Lost has been set. The store is still usable, and has what could be read.
 func (s *Store) Load(intact func(Snapshot) bool) (extra []byte, err error) {
@@ -100,8 +103,9 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte, err error) {
 	return c.extra, err
 }
 
-// syncInherited syncs the file of the previous run before it is replayed. A process that crashed before its sync may have written an early
-// commit (see commitEarly), which is valid only once it is synced.
+// syncInherited syncs the file of the previous run before it is replayed. A process that crashed
+// before its sync may have written an early commit (see commitEarly), which is valid only once it
+// is synced.
 func (s *Store) syncInherited() {
 	if !s.file.unsynced {
 		return
@@ -149,17 +153,20 @@ func (s *Store) Entries() (entries []Entry) {
 	return entries
 }
 
-// Create durably replaces the stored log with a new one that starts from o. It also undoes an earlier Seal.
+// Create durably replaces the stored log with a new one that starts from o. It also undoes an
+// earlier Seal.
 func (s *Store) Create(ctx context.Context, o Origin) error {
 	h := header{log: o.Log, self: o.Self, note: slices.Clone(o.Note)}
 	if len(o.Voters) > 0 {
-		// Index 1 stands for the state with which the log was created, and has no entry. So a replica that starts empty always has to copy a peer's state.
+		// Index 1 stands for the state with which the log was created, and has no entry. So a
+		// replica that starts empty always has to copy a peer's state.
 		h.base = position{index: 1, term: max(o.Term, 1), members: slices.Clone(o.Voters)}
 	}
 	return s.await(ctx, func() error { return s.reset(h) })
 }
 
-// Seal durably stops the replica from voting, and replaces Info.Note in the same step. It also works without a log.
+// Seal durably stops the replica from voting, and replaces Info.Note in the same step. It also
+// works without a log.
 func (s *Store) Seal(ctx context.Context, note []byte) error {
 	note = slices.Clone(note)
 	return s.await(ctx, func() error {
@@ -180,11 +187,13 @@ func (s *Store) Discard(ctx context.Context) error {
 	return s.await(ctx, func() error { return s.reset(header{}) })
 }
 
-// Large returns a channel that receives a value when the log has grown so large that the node should take a snapshot ahead of schedule.
+// Large returns a channel that receives a value when the log has grown so large that the node
+// should take a snapshot ahead of schedule.
 func (s *Store) Large() <-chan struct{} { return s.large }
 
-// Checkpoint records the applied position, and must be called before a snapshot reads the state. Once that snapshot is complete in the data
-// directory, call truncate to drop the entries up to that position.
+// Checkpoint records the applied position, and must be called before a snapshot reads the state.
+// Once that snapshot is complete in the data directory, call truncate to drop the entries up to
+// that position.
 func (s *Store) Checkpoint() (truncate func(Snapshot) error) {
 	before, applied := s.view()
 	return func(saved Snapshot) error {
@@ -216,7 +225,8 @@ func (s *Store) Checkpoint() (truncate func(Snapshot) error) {
 	}
 }
 
-// Synced returns the synced size of the file that this run has written, by name. Tests simulate a power failure with it.
+// Synced returns the synced size of the file that this run has written, by name. Tests simulate a
+// power failure with it.
 func (s *Store) Synced() map[string]int64 {
 	m := s.file.synced.Load()
 	if m == nil {

@@ -9,7 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A disk counts as hung when a write takes four times as long as the previous one, within these bounds. A disk that is always slow keeps working.
+// A disk counts as hung when a write takes four times as long as the previous one, within these
+// bounds. A disk that is always slow keeps working.
 const (
 	minHungAfter = 2 * time.Second
 	maxHungAfter = 10 * time.Second
@@ -73,8 +74,8 @@ func (s *session) queueWrite(m *pb.Message, mustSync bool) {
 	}
 }
 
-// maySyncLater reports whether the sync of a write may be deferred. That is safe only on the sole member of a cluster, where no other node
-// could notice that a power failure has shortened the log.
+// maySyncLater reports whether the sync of a write may be deferred. That is safe only on the sole
+// member of a cluster, where no other node could notice that a power failure has shortened the log.
 func (s *session) maySyncLater() bool {
 	onlyMember := s.leads() && len(s.applied.members) == 1 && !s.changePending()
 	return onlyMember && s.cfg.Alone != nil && s.cfg.Alone()
@@ -96,7 +97,8 @@ func (s *session) startWrite() {
 	}
 }
 
-// writeTime returns how long the current write has been running. It counts ticks, so that a pause of the whole process is not attributed to the disk.
+// writeTime returns how long the current write has been running. It counts ticks, so that a pause
+// of the whole process is not attributed to the disk.
 func (s *session) writeTime() time.Duration { return time.Duration(s.ticks-s.writer.began) * tickEvery }
 
 func (s *session) finishWrite(err error) error {
@@ -116,7 +118,8 @@ func (s *session) finishWrite(err error) error {
 	return nil
 }
 
-// sendSynced sends the held appends whose entries are now on this leader's disk. commitEarly relies on the leader syncing before it sends.
+// sendSynced sends the held appends whose entries are now on this leader's disk. commitEarly relies
+// on the leader syncing before it sends.
 func (s *session) sendSynced() {
 	if len(s.writer.held) == 0 {
 		return
@@ -132,8 +135,9 @@ func (s *session) sendSynced() {
 	})
 }
 
-// repeatsLargeAppend reports whether m duplicates a large append that is probably still in transit, and otherwise records m if it is large.
-// The library repeats a probe after each heartbeat, and on a slow link the duplicates would delay the entries behind them.
+// repeatsLargeAppend reports whether m duplicates a large append that is probably still in transit,
+// and otherwise records m if it is large. The library repeats a probe after each heartbeat, and on
+// a slow link the duplicates would delay the entries behind them.
 func (s *session) repeatsLargeAppend(m *pb.Message) bool {
 	const large, repeatTicks = 32 << 10, 6
 	size := 0
@@ -152,7 +156,8 @@ func (s *session) repeatsLargeAppend(m *pb.Message) bool {
 	return false
 }
 
-// tickWriter schedules deferred writes and syncs, and returns errHung if the current write is taking too long.
+// tickWriter schedules deferred writes and syncs, and returns errHung if the current write is
+// taking too long.
 func (s *session) tickWriter() error {
 	w := &s.writer
 	if write, sync := s.store.backlog(); write || sync {

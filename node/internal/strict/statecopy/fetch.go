@@ -25,8 +25,8 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 	return a.Call(ctx, a.from, method, request)
 }
 
-// compares reports whether the peer can compare checksums and send only the differences. A peer of unknown version is assumed to be able to,
-// because treating it as old would silently omit its top-ups.
+// compares reports whether the peer can compare checksums and send only the differences. A peer of
+// unknown version is assumed to be able to, because treating it as old would silently omit its top-ups.
 func (a *attempt) compares() bool {
 	return peerapi.Supports(a.from, peerapi.DifferencesSince, peerapi.IgnoreZero)
 }
@@ -95,8 +95,9 @@ func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
 	return nil
 }
 
-// journalMatching writes this node's own state to the journal. A copy must make all of the peer's state durable, but the peer does not send the items that
-// this node already has in memory. Copies that share an index do this only once.
+// journalMatching writes this node's own state to the journal. A copy must make all of the peer's
+// state durable, but the peer does not send the items that this node already has in memory. Copies
+// that share an index do this only once.
 func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 	if done := <-own.journaled; !done {
 		err = a.journalAll(ctx)
@@ -105,8 +106,9 @@ func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
 	return err
 }
 
-// fetchPart fetches the differing items of one part, and merges the buckets. It returns the reservations instead of merging them, because
-// their buckets may be in other parts and must be merged first.
+// fetchPart fetches the differing items of one part, and merges the buckets. It returns the
+// reservations instead of merging them, because their buckets may be in other parts and must be
+// merged first.
 func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations [][]byte, err error) {
 	for {
 		began := time.Now()
@@ -141,8 +143,9 @@ func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations 
 	}
 }
 
-// fetchAll copies all state without comparing checksums, which also works with a node older than peerapi.DifferencesSince. It fetches the buckets
-// before the reservations, so that for every refund in a copied bucket, the reservation that records the refund is copied too.
+// fetchAll copies all state without comparing checksums, which also works with a node older than
+// peerapi.DifferencesSince. It fetches the buckets before the reservations, so that for every
+// refund in a copied bucket, the reservation that records the refund is copied too.
 func (a *attempt) fetchAll(ctx context.Context) error {
 	g, parts := errgroup.WithContext(ctx)
 	for part := range uint64(copyParts) {

@@ -17,7 +17,8 @@ const (
 	keepIndex = 10 * time.Second
 )
 
-// item is a strict bucket or reservation. name is a hash that is the same on all nodes, and selects its part and its range in that part.
+// item is a strict bucket or reservation. name is a hash that is the same on all nodes, and selects
+// its part and its range in that part.
 type item struct {
 	name, sum uint64
 	id        uint32 // the item's ID in its collection
@@ -26,7 +27,8 @@ type item struct {
 // summary has the number of items in each part, and the sum of their checksums.
 type summary [copyParts]struct{ count, sum uint64 }
 
-// index holds the checksums of this node's strict state. It is immutable once built, except for the field journaled.
+// index holds the checksums of this node's strict state. It is immutable once built, except for the
+// field journaled.
 type index struct {
 	number  uint64
 	at      time.Time
@@ -34,7 +36,8 @@ type index struct {
 	summary summary
 	parts   [copyParts][]item
 
-	// journaled holds one value: whether the journal has every item in the index. Receiving the value also acts as a lock.
+	// journaled holds one value: whether the journal has every item in the index. Receiving the
+	// value also acts as a lock.
 	journaled chan bool
 }
 
@@ -52,8 +55,8 @@ func (x *indexes) expire(number uint64) {
 	}
 }
 
-// index returns an index that is at most maxAge old, and builds one if necessary. If maxAge is 0, the index includes everything that this
-// node held at the time of the call.
+// index returns an index that is at most maxAge old, and builds one if necessary. If maxAge is 0,
+// the index includes everything that this node held at the time of the call.
 func (c *Copier) index(maxAge time.Duration) *index {
 	x := &c.indexes
 	before := x.begun.Load()
@@ -64,7 +67,8 @@ func (c *Copier) index(maxAge time.Duration) *index {
 	}
 	i := &index{number: x.begun.Add(1), at: time.Now(), edition: c.Limiter.Edition(), journaled: make(chan bool, 1)}
 	i.journaled <- false
-	// Index the buckets before the reservations, so that for every refund in an indexed bucket, the reservation that records it is indexed too.
+	// Index the buckets before the reservations, so that for every refund in an indexed bucket, the
+	// reservation that records it is indexed too.
 	c.Limiter.Buckets().StrictSums(func(id uint32, name, sum uint64) { i.add(item{name &^ reservationBit, sum, id}) })
 	c.Reservations.Items().StrictSums(func(id uint32, name, sum uint64) { i.add(item{name | reservationBit, sum, id}) })
 	x.latest.Store(i)
@@ -91,8 +95,8 @@ func (i *index) sums(part uint64, ranges int) []uint64 {
 	return sums
 }
 
-// differing returns the items from c.cursor on that are in ranges whose checksums differ from those in c. They are sorted by name, so a
-// cursor is also valid in a later index.
+// differing returns the items from c.cursor on that are in ranges whose checksums differ from those
+// in c. They are sorted by name, so a cursor is also valid in a later index.
 func (i *index) differing(c *comparison) (items []item) {
 	own := i.sums(c.part, len(c.sums))
 	for _, it := range i.parts[c.part] {

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 )
 
-// journal writes batches to the journal without waiting for a sync. The batches must already be merged into this node's memory.
+// journal writes batches to the journal without waiting for a sync. The batches must already be
+// merged into this node's memory.
 func (c *Copier) journal(ctx context.Context, batches ...durable.Batch) error {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()

@@ -43,7 +43,8 @@ func (c *Copier) answerDifferences(request []byte) ([]byte, error) {
 	c.Reservations.Lock()
 	defer c.Reservations.Unlock()
 	page.state.buckets, packed = c.Limiter.Buckets().Pack(nil, buckets, int(asked.size))
-	// Pack always includes at least one item, whatever its size, so add reservations only if the largest one would fit.
+	// Pack always includes at least one item, whatever its size, so add reservations only if the
+	// largest one would fit.
 	if room := int(asked.size) - len(page.state.buckets); packed == len(buckets) && (packed == 0 || room >= minPageSize) {
 		page.state.reservations, more = c.Reservations.Items().Pack(nil, reservations, room)
 	}

@@ -1,8 +1,11 @@
-// Package statecopy copies the state of strict limits from a peer. It takes the place of a Raft snapshot, and merges states when a log is founded.
+// Package statecopy copies the state of strict limits from a peer. It takes the place of a Raft
+// snapshot, and merges states when a log is founded.
 //
-// Gossip has usually delivered most of a peer's state, and each large call opens a TCP connection, which starts slowly. So a copy fetches a summary
-// in one packet, and then sends its own checksums for each part that differs. The peer responds with the items in the ranges that do not match.
-// Top-ups are copied whole. The peer keeps applying entries meanwhile, which is harmless because all state is merged.
+// Gossip has usually delivered most of a peer's state, and each large call opens a TCP connection,
+// which starts slowly. So a copy fetches a summary in one packet, and then sends its own checksums
+// for each part that differs. The peer responds with the items in the ranges that do not match.
+// Top-ups are copied whole. The peer keeps applying entries meanwhile, which is harmless because
+// all state is merged.
 package statecopy
 
 import (
@@ -67,15 +70,15 @@ func (c *Copier) Handlers() map[gossip.Method]gossip.Handler {
 	}
 }
 
-// Copy merges the strict buckets, reservation records and top-ups that a peer had at the time of the call. It syncs them to the journal,
-// including those that gossip had already delivered. It also adopts the peer's horizon and strict clock, which are stored in the log; see
-// Clocks.
+// Copy merges the strict buckets, reservation records and top-ups that a peer had at the time of
+// the call. It syncs them to the journal, including those that gossip had already delivered. It
+// also adopts the peer's horizon and strict clock, which are stored in the log; see Clocks.
 func (c *Copier) Copy(ctx context.Context, from gossip.Member) error {
 	return c.run(ctx, &attempt{Copier: c, from: from, journals: true})
 }
 
-// Merge is like Copy, but journals nothing. A node that creates a new log merges many peers and then calls Sync once, because a copy of each peer could
-// fill its journal.
+// Merge is like Copy, but journals nothing. A node that creates a new log merges many peers and
+// then calls Sync once, because a copy of each peer could fill its journal.
 func (c *Copier) Merge(ctx context.Context, from gossip.Member) error {
 	return c.run(ctx, &attempt{Copier: c, from: from})
 }
@@ -98,7 +101,8 @@ func (c *Copier) run(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// Sync makes this node's own strict state durable. Gossip journals nothing, so some of it may be only in memory.
+// Sync makes this node's own strict state durable. Gossip journals nothing, so some of it may be
+// only in memory.
 func (c *Copier) Sync(ctx context.Context) error {
 	if err := c.journalAll(ctx); err != nil {
 		return err
@@ -106,14 +110,15 @@ func (c *Copier) Sync(ctx context.Context) error {
 	return c.Journal.Sync(ctx)
 }
 
-// Clocks encodes two times for which journals and snapshots have no field: the refill clock of strict limits, and the horizon, before which reservation
-// records are forgotten.
+// Clocks encodes two times for which journals and snapshots have no field: the refill clock of
+// strict limits, and the horizon, before which reservation records are forgotten.
 func (c *Copier) Clocks() []byte {
 	clock := steady.Of(c.Refill).Proven()
 	return codec.Writer{}.Int(c.records().Horizon()).Int(int64(clock))
 }
 
-// RaiseClocks advances the two times that Clocks has encoded in b, unless this node's are later. It ignores malformed input.
+// RaiseClocks advances the two times that Clocks has encoded in b, unless this node's are later. It
+// ignores malformed input.
 func (c *Copier) RaiseClocks(b []byte) {
 	r := codec.NewReader(b)
 	horizon, clock := r.Int(), r.Int()
@@ -123,8 +128,8 @@ func (c *Copier) RaiseClocks(b []byte) {
 	}
 }
 
-// backOff sleeps after a failed copy, for twice as long each time. Each attempt makes both nodes walk their whole state, and uses space in
-// this node's journal.
+// backOff sleeps after a failed copy, for twice as long each time. Each attempt makes both nodes
+// walk their whole state, and uses space in this node's journal.
 func (c *Copier) backOff(ctx context.Context) {
 	pause := min(max(2*time.Duration(c.pause.Load()), minCopyPause), maxCopyPause)
 	c.pause.Store(int64(pause))

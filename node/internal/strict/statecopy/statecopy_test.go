@@ -71,8 +71,8 @@ func (s *testNode) afterPowerFailure() *testNode {
 	return newNode(s.t, dir)
 }
 
-// copyOver copies the state of from, checks that both nodes then have the same state, and returns the number of bytes transferred. Responses
-// larger than most bytes are lost.
+// copyOver copies the state of from, checks that both nodes then have the same state, and returns
+// the number of bytes transferred. Responses larger than most bytes are lost.
 func (s *testNode) copyOver(from *testNode, version, most int) int64 {
 	s.t.Helper()
 	var sent atomic.Int64

@@ -14,8 +14,8 @@ const (
 	topUpsPerPage = 4096
 )
 
-// packTopUps returns the page of top-ups that starts at cursor. It includes the top-ups of ordinary quotas, because two nodes may disagree
-// on which quotas are strict.
+// packTopUps returns the page of top-ups that starts at cursor. It includes the top-ups of ordinary
+// quotas, because two nodes may disagree on which quotas are strict.
 func (c *Copier) packTopUps(cursor uint32) topUpPage {
 	records := c.Customers.Records()
 	items, next := records.Scan(max(cursor, firstTopUp), nil, topUpsPerPage)

@@ -21,7 +21,8 @@ func (st state) appendTo(w codec.Writer) codec.Writer {
 
 func readState(r *codec.Reader) state { return state{r.Bytes(), r.Bytes()} }
 
-// copyPage is the request for a page of a copy, and the response. The cursor of the first request and of the last response is 0.
+// copyPage is the request for a page of a copy, and the response. The cursor of the first request
+// and of the last response is 0.
 type copyPage struct {
 	part, cursor uint64 // parts below copyParts are buckets, and the last is reservations
 	state        state
@@ -67,7 +68,8 @@ func decodeOverview(b []byte) (o overview, err error) {
 	return o, r.Err()
 }
 
-// comparison is the request of peerapi.MethodCopyDifferences. It asks for the items of one part that are in ranges whose checksums differ from the sender's.
+// comparison is the request of peerapi.MethodCopyDifferences. It asks for the items of one part
+// that are in ranges whose checksums differ from the sender's.
 type comparison struct {
 	part   uint64
 	cursor uint64   // the lowest name to send
@@ -102,7 +104,8 @@ func decodeDifferences(b []byte) (differences, error) {
 	return d, r.Err()
 }
 
-// topUpPage is the request for a page of top-ups, and the response. The cursor of the first request and of the last response is 0.
+// topUpPage is the request for a page of top-ups, and the response. The cursor of the first request
+// and of the last response is 0.
 type topUpPage struct {
 	cursor uint32
 	batch  []byte

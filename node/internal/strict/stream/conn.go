@@ -58,8 +58,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// watchdog closes the connection when its context ends, or after silenceTimeout without data. It counts ticks instead of setting deadlines, which
-// costs nothing per message, and keeps a pause of this process from counting as silence.
+// watchdog closes the connection when its context ends, or after silenceTimeout without data. It
+// counts ticks instead of setting deadlines, which costs nothing per message, and keeps a pause of
+// this process from counting as silence.
 func (c *conn) watchdog() {
 	defer c.Close()
 	ticker := time.NewTicker(keepaliveInterval)

@@ -25,7 +25,8 @@ type failure struct {
 	repeated bool // the previous one failed in the same way
 }
 
-// Fault returns how the connections to a peer keep failing. It knows only about peers to which this node has been sending.
+// Fault returns how the connections to a peer keep failing. It knows only about peers to which this
+// node has been sending.
 func (t *Transport) Fault(to uint64) Fault {
 	isConnected := t.Connected(to)
 	t.mu.Lock()
@@ -37,7 +38,8 @@ func (t *Transport) Fault(to uint64) Fault {
 	return f.fault
 }
 
-// noteFailure records how an attempt to connect and send has ended. It says nothing about TCP if gossip has lost the peer too.
+// noteFailure records how an attempt to connect and send has ended. It says nothing about TCP if
+// gossip has lost the peer too.
 func (t *Transport) noteFailure(to uint64, fault Fault) {
 	now := time.Now()
 	if peer, _ := t.member(to); now.Sub(peer.ProvenAt) > silenceTimeout/2+peer.RTT {

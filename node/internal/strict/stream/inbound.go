@@ -35,7 +35,8 @@ func (t *Transport) accept(raw net.Conn) bool {
 	return err == nil
 }
 
-// enter adds the caller to the WaitGroup that Run waits for. It returns false if the Transport is already stopping.
+// enter adds the caller to the WaitGroup that Run waits for. It returns false if the Transport is
+// already stopping.
 func (t *Transport) enter() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,8 +65,8 @@ func (t *Transport) authenticate(c *conn) (hello, error) {
 	return h, nil
 }
 
-// serve starts the goroutines for an authenticated connection, which replaces the peer's previous one. Reading starts only after the previous
-// connection has ended, so messages stay in order.
+// serve starts the goroutines for an authenticated connection, which replaces the peer's previous
+// one. Reading starts only after the previous connection has ended, so messages stay in order.
 func (t *Transport) serve(in *inbound) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,8 +101,8 @@ func (t *Transport) receive(in *inbound) error {
 	}
 }
 
-// writeKeepalives sends a keepalive at every tick. It returns when the connection ends, the peer is no longer a member, or its key is no longer
-// accepted.
+// writeKeepalives sends a keepalive at every tick. It returns when the connection ends, the peer is
+// no longer a member, or its key is no longer accepted.
 func (t *Transport) writeKeepalives(in *inbound) error {
 	c, keepalive := in.conn, []byte{0}
 	for {

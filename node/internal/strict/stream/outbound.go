@@ -29,7 +29,8 @@ type outbound struct {
 	bytes int
 }
 
-// push queues a message, or drops it if it is too large or the queue is full. The caller must hold Transport.mu.
+// push queues a message, or drops it if it is too large or the queue is full. The caller must hold
+// Transport.mu.
 func (o *outbound) push(msg []byte) {
 	full := len(o.queue) >= maxQueued || o.bytes+len(msg) > maxQueuedBytes
 	if full || len(msg) > MaxMessage {
@@ -41,7 +42,8 @@ func (o *outbound) push(msg []byte) {
 	signal(o.wake)
 }
 
-// take removes and returns all queued messages. spare becomes the backing array of the new, empty queue.
+// take removes and returns all queued messages. spare becomes the backing array of the new, empty
+// queue.
 func (o *outbound) take(spare [][]byte) [][]byte {
 	o.t.mu.Lock()
 	defer o.t.mu.Unlock()
@@ -77,8 +79,9 @@ func (o *outbound) run(ctx context.Context) {
 	}
 }
 
-// backOff waits before the next dial: until gossip has confirmed the link since the failure, or for at most maxRedialDelay. The minimum wait grows
-// while gossip works but connections keep failing. It returns false if ctx ends.
+// backOff waits before the next dial: until gossip has confirmed the link since the failure, or for
+// at most maxRedialDelay. The minimum wait grows while gossip works but connections keep failing.
+// It returns false if ctx ends.
 func (o *outbound) backOff(ctx context.Context) bool {
 	failedAt := time.Now()
 	for time.Since(failedAt) < maxRedialDelay {
@@ -96,7 +99,8 @@ func (o *outbound) backOff(ctx context.Context) bool {
 	return true
 }
 
-// connect dials the peer, and sends messages until the connection ends. It returns nil if this node ended the connection on purpose.
+// connect dials the peer, and sends messages until the connection ends. It returns nil if this node
+// ended the connection on purpose.
 func (o *outbound) connect(ctx context.Context) (err error) {
 	t := o.t
 	peer, ok := t.member(o.to)
@@ -144,8 +148,8 @@ func (o *outbound) readKeepalives(c *conn) error {
 	}
 }
 
-// write sends the hello, and then the queued messages in batches, with one flush per batch. It ends the connection after idleTimeout without
-// messages, or when the gossip key for sending has changed.
+// write sends the hello, and then the queued messages in batches, with one flush per batch. It ends
+// the connection after idleTimeout without messages, or when the gossip key for sending has changed.
 func (o *outbound) write(c *conn, h hello) error {
 	w := bufio.NewWriterSize(c.rw, bufferSize) // Flush reports the errors of earlier writes
 	_, _ = w.Write(h.encode())

@@ -1,4 +1,5 @@
-// Package stream sends ordered messages between members, over long-lived TCP connections on the gossip port. See DESIGN.md.
+// Package stream sends ordered messages between members, over long-lived TCP connections on the
+// gossip port. See DESIGN.md.
 package stream
 
 import (
@@ -17,13 +18,14 @@ const MaxMessage = 8 << 20
 // Config describes a Transport. All fields are required.
 type Config struct {
 	Gossip *gossip.Gossip
-	// Receive gets each peer's messages in order, and may keep them. Calls for different peers are concurrent.
-	// A call that blocks for two seconds breaks the connection.
+	// Receive gets each peer's messages in order, and may keep them. Calls for different peers are
+	// concurrent. A call that blocks for two seconds breaks the connection.
 	Receive func(from uint64, msg []byte)
 	Log     *slog.Logger
 }
 
-// Transport manages one node's stream connections. A peer is identified by its gossip writer ID, which is new each time its process starts.
+// Transport manages one node's stream connections. A peer is identified by its gossip writer ID,
+// which is new each time its process starts.
 type Transport struct {
 	cfg     Config
 	dials   atomic.Uint64 // numbers the connections that this node opens
@@ -45,8 +47,8 @@ func New(cfg Config) *Transport {
 	return &Transport{cfg: cfg, out: make(map[uint64]*outbound), in: make(map[uint64]*inbound), failures: make(map[uint64]failure)}
 }
 
-// Run sends and receives until ctx ends. Each connection has a goroutine that reads, one that writes, and a watchdog.
-// Messages that are still queued at the end are dropped.
+// Run sends and receives until ctx ends. Each connection has a goroutine that reads, one that
+// writes, and a watchdog. Messages that are still queued at the end are dropped.
 func (t *Transport) Run(ctx context.Context) error {
 	t.mu.Lock()
 	t.ctx = ctx
@@ -64,8 +66,9 @@ func (t *Transport) Run(ctx context.Context) error {
 	return nil
 }
 
-// Send queues a message, which the caller must not modify afterwards. It never blocks, and connects if necessary. Messages arrive in order
-// and at most once, but are dropped if the link breaks or the queue is full. An empty message only opens the connection, or keeps it open.
+// Send queues a message, which the caller must not modify afterwards. It never blocks, and connects
+// if necessary. Messages arrive in order and at most once, but are dropped if the link breaks or
+// the queue is full. An empty message only opens the connection, or keeps it open.
 func (t *Transport) Send(to uint64, msg []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,7 +86,8 @@ func (t *Transport) Send(to uint64, msg []byte) {
 	o.push(msg)
 }
 
-// Connected reports whether a peer has accepted this node's connection, and the connection is still up. It does not dial.
+// Connected reports whether a peer has accepted this node's connection, and the connection is still
+// up. It does not dial.
 func (t *Transport) Connected(to uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,7 +98,8 @@ func (t *Transport) Connected(to uint64) bool {
 // Dropped returns the number of messages that were discarded before they were written.
 func (t *Transport) Dropped() uint64 { return t.dropped.Load() }
 
-// Bytes returns the total bytes that all connections have written and read, including handshakes, keepalives and TLS overhead.
+// Bytes returns the total bytes that all connections have written and read, including handshakes,
+// keepalives and TLS overhead.
 func (t *Transport) Bytes() (sent, received uint64) { return t.sent.Load(), t.received.Load() }
 
 func (t *Transport) member(writer uint64) (gossip.Member, bool) {

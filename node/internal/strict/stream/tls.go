@@ -84,7 +84,8 @@ func (c *conn) secureServer(cfg gossip.Config) error {
 	return server.HandshakeContext(c.ctx)
 }
 
-// derive derives 32 bytes from a gossip key with HKDF. The results are independent for each purpose, cluster and key.
+// derive derives 32 bytes from a gossip key with HKDF. The results are independent for each
+// purpose, cluster and key.
 func derive(purpose, cluster string, key []byte) []byte {
 	b, err := hkdf.Key(sha256.New, key, []byte(cluster), "openclaw-edge stream "+purpose, ed25519.SeedSize)
 	if err != nil {
@@ -98,8 +99,9 @@ func serverName(cluster string, key []byte) string {
 	return fmt.Sprintf("%x.invalid", derive("name", cluster, key)[:16])
 }
 
-// tlsConfig returns the TLS config for both client and server. Both derive the same private key from the gossip key, and trust only that key.
-// Certificate dates are not checked, so clock errors do not matter.
+// tlsConfig returns the TLS config for both client and server. Both derive the same private key
+// from the gossip key, and trust only that key. Certificate dates are not checked, so clock errors
+// do not matter.
 func tlsConfig(cluster string, key []byte) (*tls.Config, error) {
 	private := ed25519.NewKeyFromSeed(derive("certificate", cluster, key))
 	name, epoch := serverName(cluster, key), time.Unix(0, 0)

@@ -8,7 +8,8 @@ import (
 	"math"
 )
 
-// The node that dials sends the following, in big-endian order. With modeTLS, all that follows the mode is inside TLS.
+// The node that dials sends the following, in big-endian order. With modeTLS, all that follows the
+// mode is inside TLS.
 //
 //	mode (1) | hello | frame...
 //	hello:     from (8) | to (8) | number (8) | length (1) | cluster
@@ -64,7 +65,8 @@ func writeFrame(w *bufio.Writer, msg []byte) {
 	_, _ = w.Write(msg)
 }
 
-// readFrame returns the next message, which is empty for a keepalive. It returns io.EOF at the end of the stream.
+// readFrame returns the next message, which is empty for a keepalive. It returns io.EOF at the end
+// of the stream.
 func readFrame(r *bufio.Reader) ([]byte, error) {
 	head, err := r.Peek(4)
 	if err != nil {

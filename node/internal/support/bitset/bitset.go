@@ -3,7 +3,8 @@ package bitset
 
 import "math/bits"
 
-// Set takes one bit for each integer up to the largest that it ever held. The zero value is empty. It is not safe for concurrent use.
+// Set takes one bit for each integer up to the largest that it ever held. The zero value is empty.
+// It is not safe for concurrent use.
 type Set struct {
 	words    []uint64
 	from, to int // words[from:to] has all members

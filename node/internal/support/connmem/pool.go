@@ -1,7 +1,8 @@
-// Package connmem keeps the connections of all ports within one memory allowance, by ending those that have been idle longest.
+// Package connmem keeps the connections of all ports within one memory allowance, by ending those
+// that have been idle longest.
 //
-// The cost of a connection is an estimate. The garbage collector's figure would come too late for a burst of connections, and would end them during
-// each snapshot.
+// The cost of a connection is an estimate. The garbage collector's figure would come too late for a
+// burst of connections, and would end them during each snapshot.
 package connmem
 
 import (
@@ -27,7 +28,8 @@ type Conn interface {
 	Usage() *Usage
 	// LastUsed returns a monotonic time, in any unit.
 	LastUsed() int64
-	// CloseRead makes the server close the connection. Unlike Close, it lets the server answer a request that has arrived just now.
+	// CloseRead makes the server close the connection. Unlike Close, it lets the server answer a
+	// request that has arrived just now.
 	CloseRead() error
 }
 
@@ -47,7 +49,8 @@ func NewPool(allowance func() int64, log *slog.Logger) *Pool {
 	return &Pool{allowance: allowance, log: log, conns: map[Conn]struct{}{}}
 }
 
-// Add counts a new connection, and ends idle ones to make room for it. It reports whether that succeeded. In either case, Remove must follow.
+// Add counts a new connection, and ends idle ones to make room for it. It reports whether that
+// succeeded. In either case, Remove must follow.
 func (p *Pool) Add(c Conn, bytes int64) (fits bool) {
 	if p == nil {
 		return true
@@ -80,7 +83,8 @@ func (p *Pool) remove(c Conn) {
 	delete(p.conns, c)
 }
 
-// MayWait reports whether a request may wait for tokens while so many connections do. A quarter of the room stays free for settlements.
+// MayWait reports whether a request may wait for tokens while so many connections do. A quarter of
+// the room stays free for settlements.
 func (p *Pool) MayWait(waiting int) bool {
 	if p == nil {
 		return true
@@ -108,7 +112,8 @@ func (p *Pool) makeRoom(bytes int64) bool {
 	return fits
 }
 
-// removeIdle removes the longest-idle connections until the rest costs at most target, and returns them.
+// removeIdle removes the longest-idle connections until the rest costs at most target, and returns
+// them.
 func (p *Pool) removeIdle(target int64) (removed []Conn) {
 	type candidate struct {
 		Conn
@@ -131,7 +136,8 @@ func (p *Pool) removeIdle(target int64) (removed []Conn) {
 	return removed
 }
 
-// Run follows a shrinking allowance and growing buffers until ctx ends. It logs a warning at most once a minute.
+// Run follows a shrinking allowance and growing buffers until ctx ends. It logs a warning at most
+// once a minute.
 func (p *Pool) Run(ctx context.Context) {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()

@@ -14,7 +14,8 @@ type Usage struct {
 	cost    int64 // in bytes; 0 outside of the pool
 }
 
-// Of returns the Usage of a connection, of one that wraps it, or of the LocalAddr of a gRPC connection. Anything else gets a new Usage.
+// Of returns the Usage of a connection, of one that wraps it, or of the LocalAddr of a gRPC
+// connection. Anything else gets a new Usage.
 func Of(c any) *Usage {
 	switch c := c.(type) {
 	case interface{ Usage() *Usage }:
@@ -25,7 +26,8 @@ func Of(c any) *Usage {
 	return new(Usage)
 }
 
-// SetBusy records whether a request is in progress, from its first byte until its response has been sent.
+// SetBusy records whether a request is in progress, from its first byte until its response has been
+// sent.
 func (u *Usage) SetBusy(busy bool) { u.busy.Store(busy) }
 
 // AddCalls is like SetBusy, for a protocol with concurrent calls.
@@ -33,7 +35,8 @@ func (u *Usage) AddCalls(n int32) { u.calls.Add(n) }
 
 func (u *Usage) isIdle() bool { return !u.busy.Load() && u.calls.Load() == 0 }
 
-// NoteBuffers records that a buffer has grown to so many bytes. It counts twice, because TLS or a parser keeps a copy.
+// NoteBuffers records that a buffer has grown to so many bytes. It counts twice, because TLS or a
+// parser keeps a copy.
 func (u *Usage) NoteBuffers(bytes int) {
 	if u.pool != nil && int64(bytes) > u.buffers.Load() {
 		u.grow(int64(bytes))

@@ -1,7 +1,9 @@
 // Package drain moves the callers of a stopping node to other nodes, without losing a request.
 //
-// Closing a kept connection loses the request that is on its way. So a drain refuses new connections, and ends a busy one after its next response.
-// That comes before the shutdown of a server, because http.Server.Shutdown closes a connection between two requests, and drops one that it has just read.
+// Closing a kept connection loses the request that is on its way. So a drain refuses new
+// connections, and ends a busy one after its next response. That comes before the shutdown of a
+// server, because http.Server.Shutdown closes a connection between two requests, and drops one that
+// it has just read.
 package drain
 
 import (
@@ -13,8 +15,9 @@ import (
 )
 
 const (
-	// within is the longest drain. A connection is busy if it was opened or used within the same time before the drain. A caller that is 300 ms away
-	// needs up to 600 ms from the accept to its first request.
+	// within is the longest drain. A connection is busy if it was opened or used within the same
+	// time before the drain. A caller that is 300 ms away needs up to 600 ms from the accept to its
+	// first request.
 	within = time.Second
 
 	pollEvery = 5 * time.Millisecond
@@ -24,15 +27,16 @@ const (
 type Port interface {
 	// StopAccepting refuses new connections. Those that are established are still accepted.
 	StopAccepting()
-	// EndIdle ends the connections that have been idle since the given time, and reports whether there are others.
+	// EndIdle ends the connections that have been idle since the given time, and reports whether
+	// there are others.
 	EndIdle(since time.Time) (isBusy bool)
 }
 
 // Drain is the drain of one server. The zero value has not begun.
 type Drain struct{ begun atomic.Bool }
 
-// Run returns when the listeners have no busy connection, and after a second at the latest. Their server must be running. Run skips a listener that
-// is nil or not a Port.
+// Run returns when the listeners have no busy connection, and after a second at the latest. Their
+// server must be running. Run skips a listener that is nil or not a Port.
 func (d *Drain) Run(listeners ...net.Listener) {
 	start := time.Now()
 	var ports []Port
@@ -42,7 +46,8 @@ func (d *Drain) Run(listeners ...net.Listener) {
 			ports = append(ports, p)
 		}
 	}
-	// The cutoff does not advance, because a pool turns to its spare connections during the drain, and would meet one that is just being closed.
+	// The cutoff does not advance, because a pool turns to its spare connections during the drain,
+	// and would meet one that is just being closed.
 	cutoff := start.Add(-within)
 	isBusy := endIdle(ports, cutoff)
 	d.begun.Store(true) // only now, so that a caller who is told to leave cannot come back
@@ -59,7 +64,8 @@ func endIdle(ports []Port, since time.Time) (isBusy bool) {
 	return isBusy
 }
 
-// Handler adds Connection: close to the responses of next once the drain has begun. HTTP/2 sends that as GOAWAY.
+// Handler adds Connection: close to the responses of next once the drain has begun. HTTP/2 sends
+// that as GOAWAY.
 func (d *Drain) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.announce(w)

@@ -1,4 +1,5 @@
-// Package fallback has the token buckets with which middleware limits requests in its own process while no node responds.
+// Package fallback has the token buckets with which middleware limits requests in its own process
+// while no node responds.
 package fallback
 
 import (
@@ -22,8 +23,9 @@ const (
 	maxFillSeconds       = 50 * 365 * 86_400
 )
 
-// Buckets keeps the most recently used buckets in two generations, and drops the older one when the newer is full. A denial counts as a use, so a
-// flood of new keys does not free a key that keeps sending. The zero value is ready to use.
+// Buckets keeps the most recently used buckets in two generations, and drops the older one when the
+// newer is full. A denial counts as a use, so a flood of new keys does not free a key that keeps
+// sending. The zero value is ready to use.
 type Buckets struct {
 	mu           sync.Mutex // guards the maps and their buckets
 	newer, older map[uint64]*bucket
@@ -34,7 +36,8 @@ type bucket struct {
 	at   time.Time // has a monotonic reading
 }
 
-// identity includes the size, because a faster fallback would otherwise refill a slower one of the same limit.
+// identity includes the size, because a faster fallback would otherwise refill a slower one of the
+// same limit.
 type identity struct {
 	limit, key string
 	size       Size
@@ -42,7 +45,8 @@ type identity struct {
 
 var seed = maphash.MakeSeed()
 
-// Take takes one token, and returns a function that refunds it once. If the bucket is empty, it returns nil and the time until the next token.
+// Take takes one token, and returns a function that refunds it once. If the bucket is empty, it
+// returns nil and the time until the next token.
 func (s *Buckets) Take(limit, key string, size Size) (refund func(), wait time.Duration) {
 	id := maphash.Comparable(seed, identity{limit, key, size})
 	s.mu.Lock()
@@ -123,7 +127,8 @@ var (
 	}
 )
 
-// parseRate returns tokens per second, or 0 if the text is invalid. It follows ratetext.Parse, whose imports would add a module to the client.
+// parseRate returns tokens per second, or 0 if the text is invalid. It follows ratetext.Parse,
+// whose imports would add a module to the client.
 func parseRate(text string) float64 {
 	parts := rateText.FindStringSubmatch(strings.TrimSpace(text))
 	if parts == nil {

@@ -1,5 +1,6 @@
-// Package guarded connects a middleware.Guard to the Go client and the embedded node. Their takes return more than the released
-// middleware.RefundableTake can, and applications have no use for the difference, so it is not in the public API.
+// Package guarded connects a middleware.Guard to the Go client and the embedded node. Their takes
+// return more than the released middleware.RefundableTake can, and applications have no use for the
+// difference, so it is not in the public API.
 package guarded
 
 import "net/http"
@@ -15,7 +16,8 @@ type Outcome struct {
 	Needs    []string         // with an error: the attributes that the keys read, as a node last reported them
 }
 
-// Guard is the internal API of a *middleware.Guard. D is middleware.Decision, which this package cannot import. As an any, it would be allocated.
+// Guard is the internal API of a *middleware.Guard. D is middleware.Decision, which this package
+// cannot import. As an any, it would be allocated.
 type Guard[D any] interface {
 	Wrap(next http.Handler, take Take) http.Handler
 	DecideRequest(r *http.Request, take Take) *D

@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// A flood through all nodes can outrun replication. Each node would then fill its whole room, and get the keys of the others on top. So a node assumes
-// that each peer has admitted as much as itself since the oldest change that this peer has not acknowledged, and counts what has not arrived.
+// A flood through all nodes can outrun replication. Each node would then fill its whole room, and
+// get the keys of the others on top. So a node assumes that each peer has admitted as much as
+// itself since the oldest change that this peer has not acknowledged, and counts what has not arrived.
 
 const (
-	// backlogAllowance is how much of that estimate is ignored, as a multiple of the threshold. Peers may have admitted fewer keys, or the same ones.
+	// backlogAllowance is how much of that estimate is ignored, as a multiple of the threshold.
+	// Peers may have admitted fewer keys, or the same ones.
 	backlogAllowance = 0.15
 
 	maxBacklogRatio = 32 // of the estimate to what has arrived, so that peers without new keys count for nothing
@@ -32,7 +34,8 @@ type sample struct {
 // backlog is the growth of the data for as long as any peer lags, oldest first.
 type backlog []sample
 
-// estimate records a sample, and returns the bytes that are probably on their way from peers with the given lags.
+// estimate records a sample, and returns the bytes that are probably on their way from peers with
+// the given lags.
 func (b *backlog) estimate(now sample, lags []time.Duration) (bytes int64) {
 	if len(lags) == 0 {
 		return 0

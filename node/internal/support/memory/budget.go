@@ -13,8 +13,9 @@ const (
 	idleInterval    = 100 * time.Millisecond // between measurements
 	growingInterval = 10 * time.Millisecond  // the same, while the data grows quickly
 
-	// shortageLasts is how long a table counts as full after it was last closed. A flood refills the room of dropped buckets, and should be one event.
-	// It must exceed the time in which all buckets are swept.
+	// shortageLasts is how long a table counts as full after it was last closed. A flood refills
+	// the room of dropped buckets, and should be one event. It must exceed the time in which all
+	// buckets are swept.
 	shortageLasts = 15 * time.Second
 )
 
@@ -24,10 +25,12 @@ type Shortage struct {
 	closed map[Table]bool
 }
 
-// A Budget compares the data of a node with --max-memory, and closes the tables that fill it; see reserve.go. A nil Budget admits everything.
+// A Budget compares the data of a node with --max-memory, and closes the tables that fill it; see
+// reserve.go. A nil Budget admits everything.
 //
-// The tables report their own sizes. The garbage collector's figure would include snapshots, backups, transfers to peers and the heap of a program that
-// embeds the node, and none of those may change a verdict.
+// The tables report their own sizes. The garbage collector's figure would include snapshots,
+// backups, transfers to peers and the heap of a program that embeds the node, and none of those may
+// change a verdict.
 type Budget struct {
 	max      *ceiling
 	usage    atomic.Pointer[Usage]
@@ -48,8 +51,9 @@ type Budget struct {
 	closedAt map[Table]time.Time
 }
 
-// NewBudget returns a Budget for a process that should stay below the given number of bytes, and below its hard limit. With 0, it admits everything.
-// Unless all is true, measure may reuse recent results.
+// NewBudget returns a Budget for a process that should stay below the given number of bytes, and
+// below its hard limit. With 0, it admits everything. Unless all is true, measure may reuse recent
+// results.
 func NewBudget(bytes int64, measure func(all bool) Sizes) *Budget {
 	return &Budget{max: newCeiling(bytes), measure: measure, grown: make(chan struct{}, 1), closedAt: map[Table]time.Time{}}
 }
@@ -63,7 +67,8 @@ func (b *Budget) Admits(t Table) bool {
 	return s == nil || !s.closed[t]
 }
 
-// AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items get more room.
+// AdmitsKnown is like Admits for an item that belongs to an earlier key or subject. Such items get
+// more room.
 func (b *Budget) AdmitsKnown(t Table) bool {
 	return b.Admits(t) || b.Usage().Load < knownEnd
 }
@@ -74,7 +79,8 @@ func (b *Budget) IsFull(t Table) bool {
 	return s != nil && slices.Contains(s.Full, t)
 }
 
-// NoteGrowth asks for a measurement now, because a flood can fill a small node within one interval. It never blocks.
+// NoteGrowth asks for a measurement now, because a flood can fill a small node within one interval.
+// It never blocks.
 func (b *Budget) NoteGrowth() {
 	if b == nil {
 		return

@@ -10,7 +10,8 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// A ceiling is --max-memory, or the hard limit while that is lower. A nil ceiling stands for a node without --max-memory.
+// A ceiling is --max-memory, or the hard limit while that is lower. A nil ceiling stands for a node
+// without --max-memory.
 type ceiling struct {
 	setting int64
 	limits  *hardLimits
@@ -42,8 +43,9 @@ func (c *ceiling) refresh() {
 	}
 }
 
-// HardLimits returns the limit of the container or unit, and the lowest of that, the machine's memory and ulimit -d, in bytes. Other processes do not
-// change them. Without a limit, a value is larger than any memory. It reads files only once in rereadSeconds.
+// HardLimits returns the limit of the container or unit, and the lowest of that, the machine's
+// memory and ulimit -d, in bytes. Other processes do not change them. Without a limit, a value is
+// larger than any memory. It reads files only once in rereadSeconds.
 func HardLimits() (container, hard int64) { return process.get() }
 
 // process has the limits of this process, which all its nodes share.
@@ -55,8 +57,8 @@ var process = &hardLimits{
 
 const rereadSeconds = 2
 
-// realPeriod returns a number that changes every rereadSeconds. It avoids package time, because a test would then read files for each period of days of
-// virtual time.
+// realPeriod returns a number that changes every rereadSeconds. It avoids package time, because a
+// test would then read files for each period of days of virtual time.
 func realPeriod() int64 {
 	var now syscall.Timeval
 	_ = syscall.Gettimeofday(&now) // it fails only for a bad pointer
@@ -90,7 +92,8 @@ type source struct {
 	bytes uint64 // 0: no limit is known
 }
 
-// reread keeps the value of a source that fails. A flood can use up the file descriptors, and must not lift the limit that way.
+// reread keeps the value of a source that fails. A flood can use up the file descriptors, and must
+// not lift the limit that way.
 func reread(sources []source) {
 	for i := range sources {
 		switch bytes, err := sources[i].read(); {

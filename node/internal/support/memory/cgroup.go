@@ -11,8 +11,9 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// fromMemoryHigh returns a source that reports the lowest memory.high of this process's cgroup and its ancestors. Above that, cgroup v2 throttles the
-// process. Package memlimit reads only memory.max. root is the root of the file system.
+// fromMemoryHigh returns a source that reports the lowest memory.high of this process's cgroup and
+// its ancestors. Above that, cgroup v2 throttles the process. Package memlimit reads only
+// memory.max. root is the root of the file system.
 func fromMemoryHigh(root fs.FS) memlimit.Provider {
 	return func() (uint64, error) {
 		mount, group, err := findCgroup(root)
@@ -33,7 +34,8 @@ func fromMemoryHigh(root fs.FS) memlimit.Provider {
 	}
 }
 
-// readCgroupLimit returns math.MaxUint64 if there is no limit. A cgroup without the memory controller lacks the file.
+// readCgroupLimit returns math.MaxUint64 if there is no limit. A cgroup without the memory
+// controller lacks the file.
 func readCgroupLimit(root fs.FS, file string) (uint64, error) {
 	content, err := fs.ReadFile(root, file)
 	text := strings.TrimSpace(string(content))
@@ -48,7 +50,8 @@ func readCgroupLimit(root fs.FS, file string) (uint64, error) {
 
 var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// findCgroup returns the mount of cgroup v2 that shows most ancestors of this process's cgroup, and that cgroup's absolute path within the mount.
+// findCgroup returns the mount of cgroup v2 that shows most ancestors of this process's cgroup, and
+// that cgroup's absolute path within the mount.
 func findCgroup(root fs.FS) (mount, group string, err error) {
 	groups, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {

@@ -28,7 +28,8 @@ const (
 	largeSnapshotRatio = 3 // of the data to the heap of such a snapshot
 )
 
-// SnapshotBuffers returns the heap of a snapshot that runs while a node holds a backup of the given size.
+// SnapshotBuffers returns the heap of a snapshot that runs while a node holds a backup of the given
+// size.
 func SnapshotBuffers(saved int64) int64 { return min(saved, snapshotBytes) }
 
 // withSnapshot includes the snapshot that follows once the file is freed.
@@ -37,8 +38,8 @@ func (n Need) withSnapshot() Need {
 	return n
 }
 
-// An Estimate sums what one file needs while it is read. It reserves nothing, because a node handles one file at a time. With a nil Estimate,
-// everything fits.
+// An Estimate sums what one file needs while it is read. It reserves nothing, because a node
+// handles one file at a time. With a nil Estimate, everything fits.
 type Estimate struct {
 	need   Need
 	room   func() Room
@@ -48,8 +49,9 @@ type Estimate struct {
 // NewEstimate returns an Estimate that compares with Room.Data and Room.Working.
 func NewEstimate(room func() Room) *Estimate { return &Estimate{room: room} }
 
-// Add counts a part of the file. It returns a *NoRoomError if the caller must keep no more of the file. That does not depend on part.Data, so the
-// caller may count every row as new, and give Check the exact sum.
+// Add counts a part of the file. It returns a *NoRoomError if the caller must keep no more of the
+// file. That does not depend on part.Data, so the caller may count every row as new, and give Check
+// the exact sum.
 func (e *Estimate) Add(part Need) error {
 	if e == nil {
 		return nil
@@ -68,7 +70,8 @@ func (e *Estimate) Add(part Need) error {
 	return nil
 }
 
-// Check returns a *NoRoomError unless the whole file fits. final.Data replaces the sum so far, and final.Working is added to it.
+// Check returns a *NoRoomError unless the whole file fits. final.Data replaces the sum so far, and
+// final.Working is added to it.
 func (e *Estimate) Check(final Need) error {
 	if e == nil {
 		return nil
@@ -95,8 +98,8 @@ type NoRoomError struct {
 	Room Room
 }
 
-// Extrapolate turns a *NoRoomError about the start of a file into one about all of it, and returns other errors as they are.
-// skipRest returns the size of that start, and of the whole file.
+// Extrapolate turns a *NoRoomError about the start of a file into one about all of it, and returns
+// other errors as they are. skipRest returns the size of that start, and of the whole file.
 func Extrapolate(err error, skipRest func() (read, all int64)) error {
 	e, ok := errors.AsType[*NoRoomError](err)
 	if !ok {

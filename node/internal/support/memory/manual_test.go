@@ -16,7 +16,8 @@ const (
 
 var units = map[string]float64{"": 1, " million": 1e6, " MB": 1e6, " GB": 1e9, " MiB": 1 << 20, " GiB": 1 << 30}
 
-// figure returns the number, multiplied by its unit, that a page has in place of the # in phrase. A * in phrase stands for any text within a line.
+// figure returns the number, multiplied by its unit, that a page has in place of the # in phrase. A *
+// in phrase stands for any text within a line.
 func figure(t *testing.T, page, phrase string) int64 {
 	t.Helper()
 	text, err := os.ReadFile("../../../../" + page)

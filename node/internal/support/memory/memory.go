@@ -13,7 +13,8 @@ import (
 // unlimited stands for an unknown limit in integer arithmetic.
 const unlimited = 1 << 56
 
-// Limit returns the size in bytes that the process's resident memory can reach now, or +Inf if no limit is known. It reads several files.
+// Limit returns the size in bytes that the process's resident memory can reach now, or +Inf if no
+// limit is known. It reads several files.
 func Limit() float64 {
 	return min(hardLimit(), lowest(fromEnvironment, available(procfs.DefaultMountPoint)))
 }
@@ -27,7 +28,8 @@ func hardLimit() float64 {
 	return float64(hard)
 }
 
-// fromDataLimit returns three quarters of ulimit -d, because that also counts memory that is mapped but not resident.
+// fromDataLimit returns three quarters of ulimit -d, because that also counts memory that is mapped
+// but not resident.
 func fromDataLimit() (uint64, error) {
 	self, err := procfs.Self()
 	if err != nil {
@@ -37,7 +39,8 @@ func fromDataLimit() (uint64, error) {
 	return limits.DataSize / 4 * 3, err
 }
 
-// lowest returns the smallest limit that any source reports, or +Inf. It ignores sources that fail, because most systems lack some of them.
+// lowest returns the smallest limit that any source reports, or +Inf. It ignores sources that fail,
+// because most systems lack some of them.
 func lowest(sources ...memlimit.Provider) float64 {
 	limit := math.Inf(1)
 	for _, source := range sources {
@@ -48,8 +51,8 @@ func lowest(sources ...memlimit.Provider) float64 {
 	return limit
 }
 
-// fromEnvironment returns the limit set by GOMEMLIMIT. If that variable is unset, the runtime's memory limit is derived from the cgroup's limit, and
-// so is ignored here.
+// fromEnvironment returns the limit set by GOMEMLIMIT. If that variable is unset, the runtime's
+// memory limit is derived from the cgroup's limit, and so is ignored here.
 func fromEnvironment() (uint64, error) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		return 0, memlimit.ErrNoLimit
@@ -57,8 +60,8 @@ func fromEnvironment() (uint64, error) {
 	return uint64(debug.SetMemoryLimit(-1)), nil
 }
 
-// available returns a source that reports the machine's available memory plus this process's resident memory. proc is the mount point of Linux's proc
-// file system.
+// available returns a source that reports the machine's available memory plus this process's
+// resident memory. proc is the mount point of Linux's proc file system.
 func available(proc string) memlimit.Provider {
 	return func() (uint64, error) {
 		fs, err := procfs.NewFS(proc)

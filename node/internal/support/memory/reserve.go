@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// The memory above a mark is a reserve. It is charged to the tables that grew into it, and a table is closed once its share is large beside what is left.
-// So a table that was large before loses nothing, and a flood cannot spend what the others need:
+// The memory above a mark is a reserve. It is charged to the tables that grew into it, and a table
+// is closed once its share is large beside what is left. So a table that was large before loses
+// nothing, and a flood cannot spend what the others need:
 //
 //	load   0 ──────────── 0.8 ─────────── 1 ───────── 1.14 ────── 1.24 ── ··· ── 1.5
 //	         any table        the first       the second    the third
@@ -65,8 +66,9 @@ func (from baseline) charge(sizes map[Table]float64, perByte, backlog float64) (
 	return r, next
 }
 
-// closed returns the tables that may not grow further. Tables that cannot close spend nothing, and nor does what a table has beyond firstShare,
-// such as the copies from a larger peer. Otherwise those would close all others.
+// closed returns the tables that may not grow further. Tables that cannot close spend nothing, and
+// nor does what a table has beyond firstShare, such as the copies from a larger peer. Otherwise
+// those would close all others.
 func (r *reserve) closed() map[Table]bool {
 	rest, restForSmall := reserveEnd-reserveStart-r.earlier, smallReserve
 	for t, share := range r.shares {

@@ -13,7 +13,8 @@ type Room struct {
 	Working  int64 // all that an operation holds at its peak, including the data that it adds
 }
 
-// Room returns what fits now. It reads several files, and visits all buckets. Working is as of the last garbage collection.
+// Room returns what fits now. It reads several files, and visits all buckets. Working is as of the
+// last garbage collection.
 func (b *Budget) Room() Room {
 	if b == nil {
 		b = new(Budget)

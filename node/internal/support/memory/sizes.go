@@ -39,7 +39,8 @@ func (t Table) String() string {
 	return t.Name
 }
 
-// canClose reports whether requests ask the budget before they add to the table. The other tables have bounds of their own.
+// canClose reports whether requests ask the budget before they add to the table. The other tables
+// have bounds of their own.
 func (t Table) canClose() bool { return t.IsLimit || t == Ratings }
 
 // Sizes is the heap that a node's data needs, in bytes.
@@ -67,7 +68,8 @@ func heapPart(limit int64, part float64) int64 { return int64(float64(limit-prog
 // threshold returns the load at which a node with the given limit is full.
 func threshold(limit int64) int64 { return max(1, heapPart(limit, thresholdPart)) }
 
-// countedSpare returns how much of the spare memory counts as data. Some always stays uncounted, so that it cannot keep a node full.
+// countedSpare returns how much of the spare memory counts as data. Some always stays uncounted, so
+// that it cannot keep a node full.
 func (s Sizes) countedSpare(threshold int64) int64 {
 	return max(0, min(s.Spare, threshold)-threshold/4)
 }
@@ -97,7 +99,8 @@ func (s Sizes) weights(threshold int64) (tables map[Table]float64, sum float64) 
 	return tables, sum
 }
 
-// load returns what counts against the threshold for so many bytes of heap. It follows the peak of a restore, which exceeds that of a snapshot or a backup.
+// load returns what counts against the threshold for so many bytes of heap. It follows the peak of
+// a restore, which exceeds that of a snapshot or a backup.
 func (s Sizes) load(heap int64) int64 {
 	restore := Need{Data: heap + s.Later, Working: s.Saved + SnapshotBuffers(s.Saved)}.withSnapshot()
 	return int64(float64(restore.Data+restore.Working) * thresholdPart / restorePart)

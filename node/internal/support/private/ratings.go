@@ -12,7 +12,8 @@ var RatingsOf func(ratings any) Ratings
 
 // Ratings has the operations on all subjects. Votes go on while they run.
 type Ratings interface {
-	// VotesOf yields the subjects whose names sort after the given one, in that order, if the rater has a vote on them, and that vote.
+	// VotesOf yields the subjects whose names sort after the given one, in that order, if the rater
+	// has a vote on them, and that vote.
 	VotesOf(rater, after string) iter.Seq2[string, int]
 	// Withdraw withdraws all votes of a rater, and returns their number.
 	Withdraw(rater string) int

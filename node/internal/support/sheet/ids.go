@@ -11,11 +11,14 @@ import (
 )
 
 var (
-	// formulaError matches spreadsheet error values such as #N/A in any language, and the ### that is shown for a column that is too narrow.
+	// formulaError matches spreadsheet error values such as #N/A in any language, and the ### that
+	// is shown for a column that is too narrow.
 	formulaError = regexp.MustCompile(`^(#(N/?[AVDB]|Н/Д|SAKNAS|PUUTTUU|I/T|GETTING_DATA|[¡¿]?[\p{Lu}/0_.]+[!?])|###+|Err:\d{3})$`)
-	// scientific matches numbers in scientific notation. It does not match 12e345, which may be a hexadecimal ID.
+	// scientific matches numbers in scientific notation. It does not match 12e345, which may be a
+	// hexadecimal ID.
 	scientific = regexp.MustCompile(`^-?\d([.,]\d+[eE][+-]?|[eE]\+)\d{1,3}$`)
-	// reformatted matches a whole number with a fraction of zero or with thousands separators, and the date that a spreadsheet makes of 3-4 or MAR1.
+	// reformatted matches a whole number with a fraction of zero or with thousands separators, and
+	// the date that a spreadsheet makes of 3-4 or MAR1.
 	reformatted  = regexp.MustCompile(`^(\d+[.,]0+|[1-9]\d{0,2}(,\d{3})+(\.0+)?|\d\d?-` + month + `|` + month + `-\d\d|\d\d?/\d\d?/\d{4})$`)
 	totalLabel   = regexp.MustCompile(`(?i)^((grand |sub)?totals?|sum|summe|gesamt):?$`)
 	missingWords = strings.Fields(`nan nat na n/a n.a n/d none null nil undefined blank empty \n`)
@@ -23,8 +26,8 @@ var (
 
 const month = `(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)`
 
-// InspectID returns an error for an ID that a spreadsheet has certainly corrupted, and a warning text for a suspicious ID that may be
-// genuine. The text of the error starts with the ID.
+// InspectID returns an error for an ID that a spreadsheet has certainly corrupted, and a warning
+// text for a suspicious ID that may be genuine. The text of the error starts with the ID.
 func InspectID(id string) (doubt string, err error) {
 	const literal = "if it is the real ID, put it in double quotes inside the cell"
 	switch {
@@ -44,8 +47,9 @@ func InspectID(id string) (doubt string, err error) {
 // exactDigits is how many digits of a number a spreadsheet keeps. It replaces the others with zeros.
 const exactDigits = 15
 
-// Rounding detects a column of IDs that a spreadsheet has rounded: all numbers longer than exactDigits have only zeros after that many digits.
-// It needs all of them, because a single ID may end in zeros by chance.
+// Rounding detects a column of IDs that a spreadsheet has rounded: all numbers longer than
+// exactDigits have only zeros after that many digits. It needs all of them, because a single ID may
+// end in zeros by chance.
 type Rounding struct {
 	first string
 	line  int
@@ -75,7 +79,8 @@ func (r *Rounding) Found() (id string, line int, ok bool) {
 // Rounded is the warning text for an ID that Rounding has found.
 const Rounded = "may have been rounded: a spreadsheet keeps only 15 digits of a number"
 
-// IsMissing reports whether a word in lower case is what a database or a data frame writes for an empty cell.
+// IsMissing reports whether a word in lower case is what a database or a data frame writes for an
+// empty cell.
 func IsMissing(word string) bool { return slices.Contains(missingWords, word) }
 
 // IsDash reports whether a cell consists of hyphens, dashes or minus signs.
@@ -86,8 +91,9 @@ func IsDash(cell string) bool {
 // IsTotal reports whether a cell is the label of a row of sums.
 func IsTotal(cell string) bool { return totalLabel.MatchString(cell) }
 
-// Unquote parses a literal, which is a text in double quotes inside a cell, with Go's escapes. Literals express IDs and notes that an import
-// would otherwise reject or misread. For compatibility, quotes around any other text remain part of that text.
+// Unquote parses a literal, which is a text in double quotes inside a cell, with Go's escapes.
+// Literals express IDs and notes that an import would otherwise reject or misread. For
+// compatibility, quotes around any other text remain part of that text.
 func Unquote(cell string, isPlain func(string) bool) (text string, isLiteral bool) {
 	if !strings.HasPrefix(cell, `"`) {
 		return cell, false

@@ -18,16 +18,18 @@ var (
 // ErrNotWhole means that a cell is not a whole number.
 var ErrNotWhole = errors.New("not a whole number")
 
-// IsAmbiguous reports whether a number is like 1,500 or 1.500, which mean fifteen hundred in one locale and one and a half in another.
+// IsAmbiguous reports whether a number is like 1,500 or 1.500, which mean fifteen hundred in one
+// locale and one and a half in another.
 func IsAmbiguous(number string) bool { return oneSeparator.MatchString(number) }
 
-// Whole reads a whole number, which may have a sign, thousands separators and a fraction of zero. Scientific notation must show every digit,
-// because spreadsheets round in it.
+// Whole reads a whole number, which may have a sign, thousands separators and a fraction of zero.
+// Scientific notation must show every digit, because spreadsheets round in it.
 func (r *Reader) Whole(cell string) (int64, error) {
 	if n, err := strconv.ParseInt(cell, 10, 64); err == nil {
 		return n, nil
 	}
-	// Only 1,500 in a comma-separated file is unambiguous, because locales with a decimal comma use another delimiter.
+	// Only 1,500 in a comma-separated file is unambiguous, because locales with a decimal comma use
+	// another delimiter.
 	if IsAmbiguous(cell) && (r.Delimiter != ',' || strings.Contains(cell, ".")) {
 		return 0, fmt.Errorf("%q is ambiguous; write the number without separators", cell)
 	}

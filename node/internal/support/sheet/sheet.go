@@ -38,9 +38,10 @@ type Reader struct {
 	doubts   int // the number of warnings, including those beyond maxWarnings
 }
 
-// Open reads up to the header: the first line that isHeader accepts when it is split at one of the supported delimiters. If isHeader returns
-// true and an error, the header is invalid. With false, the error says why the line comes close, and is reported if no header follows.
-// Otherwise the error for a missing header shows the example.
+// Open reads up to the header: the first line that isHeader accepts when it is split at one of the
+// supported delimiters. If isHeader returns true and an error, the header is invalid. With false,
+// the error says why the line comes close, and is reported if no header follows. Otherwise the
+// error for a missing header shows the example.
 func Open(file io.Reader, example string, isHeader func(cells []string) (bool, error)) (*Reader, error) {
 	text, err := newTextReader(file)
 	if err != nil {
@@ -91,8 +92,8 @@ func newCSV(text io.Reader, delimiter rune) *csv.Reader {
 	return in
 }
 
-// Next returns the next row that is not blank, and the line on which it starts, or io.EOF. The slice is valid until the next call. A cell keeps
-// its whole row in memory.
+// Next returns the next row that is not blank, and the line on which it starts, or io.EOF. The
+// slice is valid until the next call. A cell keeps its whole row in memory.
 func (r *Reader) Next() (cells []string, line int, err error) {
 	for !slices.ContainsFunc(cells, notBlank) {
 		r.text.rowSize = 0
@@ -111,7 +112,8 @@ func (r *Reader) Next() (cells []string, line int, err error) {
 
 func notBlank(cell string) bool { return strings.TrimSpace(cell) != "" }
 
-// SkipRest discards the rest of the file. It returns the size of the rows that were read, and of all rows, in bytes.
+// SkipRest discards the rest of the file. It returns the size of the rows that were read, and of
+// all rows, in bytes.
 func (r *Reader) SkipRest() (read, all int64) {
 	rest, _ := io.Copy(io.Discard, r.text.in) // the file is rejected anyway
 	return r.rows.InputOffset(), r.rows.InputOffset() + rest

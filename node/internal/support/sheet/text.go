@@ -12,11 +12,13 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// maxRowSize is the maximum size of a row, in bytes. It bounds the memory that an unterminated line or an unclosed quote can use.
+// maxRowSize is the maximum size of a row, in bytes. It bounds the memory that an unterminated line
+// or an unclosed quote can use.
 const maxRowSize = 256 << 10
 
-// textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF. Legacy code pages are rejected: nothing says which
-// one a file uses, and a wrong guess would change the IDs in it.
+// textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF.
+// Legacy code pages are rejected: nothing says which one a file uses, and a wrong guess would
+// change the IDs in it.
 type textReader struct {
 	in      *bufio.Reader
 	utf16   bool

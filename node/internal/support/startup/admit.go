@@ -10,7 +10,8 @@ const (
 	// MaxWait is the longest time for which a call from the network waits for a loading node.
 	MaxWait = 3 * time.Second
 
-	// MaxWaiting bounds the calls that wait, on all listeners together. Further ones are declined at once.
+	// MaxWaiting bounds the calls that wait, on all listeners together. Further ones are declined
+	// at once.
 	MaxWaiting = 1024
 
 	// closedWithin is how long a call whose caller has gone can keep its place.
@@ -23,8 +24,9 @@ func (g *Gate) IsLoading() bool {
 	return d != nil && d.IsLoading
 }
 
-// AwaitData holds a call from the network while the node is loading, for the given time or MaxWait, whichever is shorter. It reports whether the call
-// may be applied. That is false if ctx has ended or conn was closed, because the caller has then asked another node. conn may be nil.
+// AwaitData holds a call from the network while the node is loading, for the given time or MaxWait,
+// whichever is shorter. It reports whether the call may be applied. That is false if ctx has ended
+// or conn was closed, because the caller has then asked another node. conn may be nil.
 func (g *Gate) AwaitData(ctx context.Context, conn net.Conn, within time.Duration) bool {
 	defer g.waiting.Add(-1)
 	if g.waiting.Add(1) > MaxWaiting {
@@ -51,7 +53,8 @@ func (g *Gate) Stop() { g.stopping.Store(true) }
 
 type declinedKey struct{}
 
-// WithDeclined marks the context of a call that AwaitData has declined, for a front end that passes it to another.
+// WithDeclined marks the context of a call that AwaitData has declined, for a front end that passes
+// it to another.
 func WithDeclined(ctx context.Context) context.Context {
 	return context.WithValue(ctx, declinedKey{}, true)
 }

@@ -1,6 +1,7 @@
 package startup
 
-// Data is what callers have to know about the data of a running node. The zero value is a node that has caught up, and has all its data.
+// Data is what callers have to know about the data of a running node. The zero value is a node that
+// has caught up, and has all its data.
 type Data struct {
 	IsStarting bool   // the node has not caught up yet
 	IsLoading  bool   // it gives no verdict
@@ -38,5 +39,6 @@ func (g *Gate) Use() {
 	}
 }
 
-// WasUsed reports whether a call that may have changed data has passed the gate before the node caught up.
+// WasUsed reports whether a call that may have changed data has passed the gate before the node
+// caught up.
 func (g *Gate) WasUsed() bool { return g.used.Load() }

@@ -9,23 +9,26 @@ import (
 )
 
 const (
-	// runWithin is how long calls wait for the program to call Run. A node cannot tell a goroutine that has not been scheduled yet from a program that
-	// never runs it.
+	// runWithin is how long calls wait for the program to call Run. A node cannot tell a goroutine
+	// that has not been scheduled yet from a program that never runs it.
 	runWithin = time.Second
 
-	// startWithin is how long calls wait for the start after Run has been called. It bounds the delay from a store that hangs.
+	// startWithin is how long calls wait for the start after Run has been called. It bounds the
+	// delay from a store that hangs.
 	startWithin = 5 * time.Second
 )
 
-// The reasons for which a Gate holds calls. They share one word, so that a take pays for one atomic load.
+// The reasons for which a Gate holds calls. They share one word, so that a take pays for one atomic
+// load.
 const (
 	forStart uint32 = 1 << iota
 	forWindow
 )
 
-// Gate holds calls until a node has started: those from the network in AwaitData, and Go calls in Wait.
-// Each of the two timeouts of Wait is shared by all calls, so a node that does not start delays its program only
-// once. The zero value never holds a call. A Gate is safe for concurrent use after Close.
+// Gate holds calls until a node has started: those from the network in AwaitData, and Go calls in
+// Wait. Each of the two timeouts of Wait is shared by all calls, so a node that does not start
+// delays its program only once. The zero value never holds a call. A Gate is safe for concurrent
+// use after Close.
 type Gate struct {
 	holds atomic.Uint32 // zero while the gate is open, so that Wait can return without locking
 	data  atomic.Pointer[published]
@@ -49,7 +52,8 @@ func (g *Gate) Close(log *slog.Logger) {
 	g.holds.Store(forStart)
 }
 
-// Starting records that Run has been called. The gate holds calls again if it had given up waiting for that.
+// Starting records that Run has been called. The gate holds calls again if it had given up waiting
+// for that.
 func (g *Gate) Starting() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

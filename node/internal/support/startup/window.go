@@ -14,8 +14,9 @@ type window struct {
 	opened <-chan struct{}
 }
 
-// ExpectWindow holds the calls that arrive from starts on, until opened is called. The tick that opens a window comes a moment after its start, and
-// a caller who has waited for the announced reset must not get there first. Call opened before the next ExpectWindow.
+// ExpectWindow holds the calls that arrive from starts on, until opened is called. The tick that
+// opens a window comes a moment after its start, and a caller who has waited for the announced
+// reset must not get there first. Call opened before the next ExpectWindow.
 func (g *Gate) ExpectWindow(starts time.Time) (opened func()) {
 	ctx, cancel := context.WithDeadline(context.Background(), starts.Add(openWithin))
 	g.window.Store(&window{starts, ctx.Done()})
@@ -26,7 +27,8 @@ func (g *Gate) ExpectWindow(starts time.Time) (opened func()) {
 	}
 }
 
-// AwaitWindow returns when no window is due. Call it before looking up a limit. Unless a window is expected, it costs one atomic load.
+// AwaitWindow returns when no window is due. Call it before looking up a limit. Unless a window is
+// expected, it costs one atomic load.
 func (g *Gate) AwaitWindow() {
 	if g.holdsFor(forWindow) {
 		g.awaitWindow()

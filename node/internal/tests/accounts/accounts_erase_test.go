@@ -170,7 +170,8 @@ func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
 	})
 }
 
-// The limit is the only one with the key org, so while it is missing, the node cannot tell which buckets an erasure covers.
+// The limit is the only one with the key org, so while it is missing, the node cannot tell which
+// buckets an erasure covers.
 func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 	seeds.SkipSlow(t)
 	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
@@ -213,8 +214,8 @@ func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 	})
 }
 
-// The erasure happened before the second cluster's refill clock started, so that clock cannot date it. Only the backup's time of day shows that its bucket
-// is older than the erasure.
+// The erasure happened before the second cluster's refill clock started, so that clock cannot date
+// it. Only the backup's time of day shows that its bucket is older than the erasure.
 func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
 	const other = "{name: other, key: org, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other

@@ -40,8 +40,8 @@ type piece struct {
 	isSet bool
 }
 
-// A starting node gets limits, plans, grants and buckets of different ages from stores and peers. Whatever the order, and whichever file it
-// started with, it ends in the same state.
+// A starting node gets limits, plans, grants and buckets of different ages from stores and peers.
+// Whatever the order, and whichever file it started with, it ends in the same state.
 func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
 	seeds.SkipSlow(t)
 	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
@@ -62,7 +62,8 @@ func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
 	})
 }
 
-// recordPieces runs random operations on two nodes, which are partitioned toward the end, and returns samples of their replicated state.
+// recordPieces runs random operations on two nodes, which are partitioned toward the end, and
+// returns samples of their replicated state.
 func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*harness.Operator) (pieces []piece) {
 	for step := range 120 {
 		o, org, n := nodes[r.IntN(2)], fmt.Sprint("o", r.IntN(4)), 1+r.IntN([]int{20, 80_000_000}[r.IntN(2)])
@@ -109,7 +110,8 @@ func piecesOf(t *testing.T, n *node.Node) (pieces []piece) {
 	return append(pieces, piece{account.BucketsKind, set, true})
 }
 
-// stateAfter delivers the pieces to a new node, each from a peer or from a store, and describes all its customers.
+// stateAfter delivers the pieces to a new node, each from a peer or from a store, and describes all
+// its customers.
 func stateAfter(t *testing.T, r *rand.Rand, source *node.Node, pieces []piece) string {
 	file := r.IntN(2)
 	c := fixture.WithFile(t, config.Default().Embedded(), harness.AccountsFile(1+file, orderFiles[file]))

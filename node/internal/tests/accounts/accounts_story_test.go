@@ -287,7 +287,8 @@ func TestADowngradeReachesBucketsWithSeveralKeys(t *testing.T) {
 	})
 }
 
-// The refill clock lags during a partition, so a bucket seems to have been used after the erasure until the clock has caught up.
+// The refill clock lags during a partition, so a bucket seems to have been used after the erasure
+// until the clock has caught up.
 func TestErasureInPartitionAppliesSoonAfterHealing(t *testing.T) {
 	harness.Story(t, 3, fixture.DailyPlans, func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
@@ -376,7 +377,8 @@ func TestAPlanChangeAndACrashRepeatNoRefund(t *testing.T) {
 	})
 }
 
-// A stored reservation records only the second in which it was made. Here the limit is edited to count another amount within that second.
+// A stored reservation records only the second in which it was made. Here the limit is edited to
+// count another amount within that second.
 func TestASettlementNamesTheAmountOfAnyVersionOfItsLimit(t *testing.T) {
 	const requests = "limits: [{name: calls, key: org, capacity: 50, window: hour}]"
 	harness.Story(t, 1, requests, func(_ *memnet.Network, nodes []*harness.Operator) {

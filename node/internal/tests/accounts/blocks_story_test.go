@@ -112,7 +112,8 @@ func TestBlockedNetworks(t *testing.T) {
 		b.Want("POST /-/erase/ip=198.51.100.0%2F24", `"unblocked":true`)
 		a.OK("POST /v1/take/address/203.0.113.7", "POST /v1/take/address/2001:db8:1::1", "POST /v1/take/address/198.51.100.1")
 
-		// Limits treat an IPv6 /64 as one client, so this entry is stored as an ordinary customer, and not as a blocked network.
+		// Limits treat an IPv6 /64 as one client, so this entry is stored as an ordinary customer,
+		// and not as a blocked network.
 		a.Want("PUT /-/plans/ip=2001:db8::%2F64?plan=pro&blocked=x", `"customer":"ip=2001:db8::/64","plan":"pro"`)
 		a.Want("PUT /-/plans/ip=2001:db8::1%2F128?blocked=", `"customer":"ip=2001:db8::/64","plan":"pro","changed"`)
 		a.Want("PUT /-/plans/ip=10.0.0.1%2F32?plan=pro&blocked=x", `"customer":"ip=10.0.0.1",`)

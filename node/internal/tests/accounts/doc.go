@@ -1,2 +1,3 @@
-// Package accounts tests plans, blocks, overrides, top-ups and erasures, across restarts, crashes and partitions.
+// Package accounts tests plans, blocks, overrides, top-ups and erasures, across restarts, crashes
+// and partitions.
 package accounts

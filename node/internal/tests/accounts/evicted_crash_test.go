@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// If the store kept its copy of the evicted bucket, the next start would refill that copy at the customer's new rate.
+// If the store kept its copy of the evicted bucket, the next start would refill that copy at the
+// customer's new rate.
 func TestEvictedBucketDoesNotReturnAfterDowngradeAndCrash(t *testing.T) {
 	const file = "limits: [{name: a, key: org, capacity: 20, refill_rate: 1/h, max_buckets: 1}]\nplans: {pro: {a: {refill_rate: 30/m}}}"
 	harness.Story(t, 1, file, func(_ *memnet.Network, nodes []*harness.Operator) {

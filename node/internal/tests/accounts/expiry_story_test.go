@@ -224,8 +224,9 @@ func TestAnExpiryAddsNoAllocationsToATake(t *testing.T) {
 	})
 }
 
-// A debt from after the end of an override must not be forgiven as if it were from before. That must also hold when a restart or a partition later stops
-// the refill clock, which makes it harder to tell when the override ended.
+// A debt from after the end of an override must not be forgiven as if it were from before. That
+// must also hold when a restart or a partition later stops the refill clock, which makes it harder
+// to tell when the override ended.
 func TestADebtFromAfterAnOverrideIsKeptWhenTheClockStops(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, restart := range []bool{true, false} {
@@ -274,7 +275,8 @@ func TestALimitThatIsRemovedJustAfterAnOverrideComesBackWithoutDebt(t *testing.T
 	})
 }
 
-// Usage in the first second after the expiry may or may not be attributed to the override, but all nodes must agree.
+// Usage in the first second after the expiry may or may not be attributed to the override, but all
+// nodes must agree.
 func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -289,7 +291,8 @@ func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 	})
 }
 
-// A restart during a window shorter than a minute must not bring back the usage that was forgiven when an override expired.
+// A restart during a window shorter than a minute must not bring back the usage that was forgiven
+// when an override expired.
 func TestARestartMakesNoDebtOfAnEndedOverride(t *testing.T) {
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]

@@ -46,7 +46,8 @@ func TestAnExplicitHashNamesACustomerWithoutUsage(t *testing.T) {
 	})
 }
 
-// Someone who has seen the hashed keys in an export must not be able to spend the customers' tokens with them.
+// Someone who has seen the hashed keys in an export must not be able to spend the customers' tokens
+// with them.
 func TestAnExplicitHashUsesNoTokensOfItsCustomer(t *testing.T) {
 	hashedStory(t, func(a *harness.Operator) {
 		explicit := "sha256:" + hashOf("ann")
@@ -163,7 +164,8 @@ func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
 	})
 }
 
-// The second customer's API key equals the hash of the first customer's key. An erasure by hash must cover only one of them.
+// The second customer's API key equals the hash of the first customer's key. An erasure by hash
+// must cover only one of them.
 func TestAnErasureByHashCoversOneCustomer(t *testing.T) {
 	seeds.SkipSlow(t)
 	hashes := []string{hashOf("ann"), hashOf(hashOf("ann"))}

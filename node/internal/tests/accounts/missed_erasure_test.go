@@ -21,8 +21,9 @@ const (
 	otherQuota  = "limits: [{name: other, key: org, capacity: 100, window: lifetime}]"
 )
 
-// withStrictClockAhead runs a test on four of five nodes, after a minute without a majority. The clock of strict limits has kept running in that minute,
-// while the ordinary refill clock has stood still, and cannot catch up until the fifth node returns.
+// withStrictClockAhead runs a test on four of five nodes, after a minute without a majority. The
+// clock of strict limits has kept running in that minute, while the ordinary refill clock has stood
+// still, and cannot catch up until the fifth node returns.
 func withStrictClockAhead(t *testing.T, yaml string, play func(isolateLast func(bool), nodes []*harness.Operator)) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 5, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
@@ -189,8 +190,8 @@ func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
 	})
 }
 
-// Snapshots do not include the clock of strict limits, so after a recovery that clock can be behind the time of a stored erasure. New usage must still
-// count, although it seems to precede the erasure.
+// Snapshots do not include the clock of strict limits, so after a recovery that clock can be behind
+// the time of a stored erasure. New usage must still count, although it seems to precede the erasure.
 func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {

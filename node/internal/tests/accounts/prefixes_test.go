@@ -18,8 +18,9 @@ const (
 	largeClients = "{ip: true, ipv4_prefix: 24, ipv6_prefix: 48}"
 )
 
-// prefixCase has the network that counts as one client with the setting smallClients, and the wider one with largeClients. Its three addresses are inside
-// both networks, only inside the wider one, and outside both.
+// prefixCase has the network that counts as one client with the setting smallClients, and the wider
+// one with largeClients. Its three addresses are inside both networks, only inside the wider one,
+// and outside both.
 type prefixCase struct{ small, large, inside, neighbor, outside string }
 
 var prefixCases = []prefixCase{
@@ -34,7 +35,8 @@ type prefixStory struct {
 	version uint64
 }
 
-// eachPrefixCase plays a story for both address families, with blocks stored as this release and as older releases store them.
+// eachPrefixCase plays a story for both address families, with blocks stored as this release and as
+// older releases store them.
 func eachPrefixCase(t *testing.T, source string, play func(s *prefixStory)) {
 	for _, c := range prefixCases {
 		for _, older := range []bool{false, true} {
@@ -152,7 +154,8 @@ func TestRemovingAnOldBlockLeavesTheWiderNetworkAlone(t *testing.T) {
 			s.Want("PUT "+entry(s.large)+"?blocked=", `"plan":"pro"`)
 			s.want(s.inside, "^200 ")
 
-			// The entry for the small network is gone now, so an address in a request stands for the whole wider network.
+			// The entry for the small network is gone now, so an address in a request stands for
+			// the whole wider network.
 			time.Sleep(time.Second)
 			s.Want("PUT "+entry(s.inside)+"?blocked=new", `"customer":"net=`+s.large)
 			s.want(s.neighbor, "^403 ")

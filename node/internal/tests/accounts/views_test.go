@@ -109,7 +109,8 @@ func TestUsageBlamesOnlyLimitsThatApply(t *testing.T) {
 	})
 }
 
-// A minority may not spend any tokens of a window that begins during a partition. The withheld tokens must not be shown as usage or debt.
+// A minority may not spend any tokens of a window that begins during a partition. The withheld
+// tokens must not be shown as usage or debt.
 func TestViewsTellAPartitionFromUsage(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: minute}]", func(net *memnet.Network, nodes []*harness.Operator) {

@@ -16,7 +16,8 @@ import (
 
 const scanner, visitor = "203.0.113.7", "203.0.113.8"
 
-// send sends a request about "METHOD PATH" from an address to a route, as a proxy does. headers has pairs of a name and a value, which may be "absent".
+// send sends a request about "METHOD PATH" from an address to a route, as a proxy does. headers has
+// pairs of a name and a value, which may be "absent".
 func send(o *harness.Operator, route, address, request string, headers ...string) *httptest.ResponseRecorder {
 	server := o.Server() // creates the operator token
 	method, path, _ := strings.Cut(request, " ")

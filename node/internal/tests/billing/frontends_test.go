@@ -29,7 +29,8 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func (pipeListener) Close() error   { return nil }
 func (pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
 
-// wantRedis sends a command to a node's Redis port, and matches the whole reply, with spaces for its line ends.
+// wantRedis sends a command to a node's Redis port, and matches the whole reply, with spaces for
+// its line ends.
 func wantRedis(o *harness.Operator, command, pattern string) {
 	o.T.Helper()
 	ctx, cancel := context.WithCancel(o.T.Context())

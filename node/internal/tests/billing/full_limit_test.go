@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// wantExport checks the rows of a usage export on all nodes, such as "ann=7 bob=8". It leaves out the rows without usage, and those of crawlers.
+// wantExport checks the rows of a usage export on all nodes, such as "ann=7 bob=8". It leaves out
+// the rows without usage, and those of crawlers.
 func wantExport(nodes []*harness.Operator, query, want string) {
 	t := nodes[0].T
 	t.Helper()

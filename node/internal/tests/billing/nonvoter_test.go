@@ -21,7 +21,8 @@ func (c *cluster) startNonVoter() *harness.Operator {
 	return harness.NewOperator(m)
 }
 
-// The voters cannot tell a non-voter that is cut off from one that is dead, so they keep no record for it. See L23 in the manual.
+// The voters cannot tell a non-voter that is cut off from one that is dead, so they keep no record
+// for it. See L23 in the manual.
 func TestANonVotersUsageCountsOnceOrIsReportedAfterALongPartition(t *testing.T) {
 	seeds.SkipSlow(t)
 	withCluster(t, quotas, func(c *cluster) {

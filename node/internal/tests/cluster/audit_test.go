@@ -20,12 +20,14 @@ const auditedLimits = `limits:
   - {name: tokens, key: org, capacity: 100000, refill_rate: 1/m}
   - {name: held, key: org, capacity: 1000000, window: month}`
 
-// longestAuditGap is the longest time between two audits that one node starts, and a little for the last one to end.
+// longestAuditGap is the longest time between two audits that one node starts, and a little for the
+// last one to end.
 const longestAuditGap = 230 * time.Second
 
 var reservationID = regexp.MustCompile(`"id":"([^"]+)"`)
 
-// reserveSteadily makes 200 reservations a second, of keys that are mostly idle. Any node settles most of them within 20 s. The others expire.
+// reserveSteadily makes 200 reservations a second, of keys that are mostly idle. Any node settles
+// most of them within 20 s. The others expire.
 func reserveSteadily(nodes []*harness.Operator, lasts time.Duration) {
 	const gap = 5 * time.Millisecond
 	random := rand.New(rand.NewPCG(1, 2))
@@ -68,7 +70,8 @@ func heldRecords(o *harness.Operator) (records []*reservations.Reservation) {
 	return records
 }
 
-// One node gets settlements and open reservations that it passes on to nobody. Audits under load must repair exactly those.
+// One node gets settlements and open reservations that it passes on to nobody. Audits under load
+// must repair exactly those.
 func TestAuditsOfBusyNodesRepairOnlyRealDifferences(t *testing.T) {
 	tier.Integration(t) // it would take minutes with the race detector
 	const planted = 100

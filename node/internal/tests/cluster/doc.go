@@ -1,2 +1,3 @@
-// Package cluster tests what nodes do together: limit versions, membership, refill ticks, ratings and replication under load.
+// Package cluster tests what nodes do together: limit versions, membership, refill ticks, ratings
+// and replication under load.
 package cluster

@@ -15,7 +15,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// wantFindings compares the IDs of a node's findings and its spare voters, in /v1/cluster and in the metrics.
+// wantFindings compares the IDs of a node's findings and its spare voters, in /v1/cluster and in
+// the metrics.
 func wantFindings(o *harness.Operator, ids string, spare int) {
 	o.T.Helper()
 	c := o.Cluster()
@@ -75,7 +76,8 @@ func TestEveryNodeReportsABrokenLinkBetweenFollowers(t *testing.T) {
 	}
 }
 
-// tunnel is a transport whose connections open, but lose everything after their first bytes while isNarrow is set.
+// tunnel is a transport whose connections open, but lose everything after their first bytes while
+// isNarrow is set.
 type tunnel struct {
 	memberlist.NodeAwareTransport
 	isNarrow *atomic.Bool

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A program that fills in a config.Config by hand gets the default for each interval that it leaves at zero.
+// A program that fills in a config.Config by hand gets the default for each interval that it leaves
+// at zero.
 func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(c *config.Config) {
@@ -26,7 +27,8 @@ func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 	})
 }
 
-// Nodes that join and leave are routine. The log only has a line when a member goes missing, and when it returns.
+// Nodes that join and leave are routine. The log only has a line when a member goes missing, and
+// when it returns.
 func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, count := range []int{2, 3} {
@@ -91,8 +93,9 @@ func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 	})
 }
 
-// Nodes rejoin the cluster, all nodes crash at once, and two of the three restart. They must remember that the rejoined nodes vote. Otherwise they would
-// refill at half the rate, or report no_majority although strict limits work.
+// Nodes rejoin the cluster, all nodes crash at once, and two of the three restart. They must
+// remember that the rejoined nodes vote. Otherwise they would refill at half the rate, or report
+// no_majority although strict limits work.
 func TestACrashRightAfterARejoinKeepsTheVotes(t *testing.T) {
 	seeds.SkipSlow(t)
 	const yaml = "limits: [{name: offer, capacity: 1, window: lifetime, strict: true}, {name: rate, capacity: 10, refill_rate: 1}]"

@@ -17,9 +17,10 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Three nodes are partitioned, both sides receive votes, and every request is sent twice. After the partition heals, all nodes count each vote once,
-// including those that were changed or withdrawn on the other side. Subjects that an operator removes meanwhile stay removed. Then all nodes restart
-// from their stores, one of them without its disk.
+// Three nodes are partitioned, both sides receive votes, and every request is sent twice. After the
+// partition heals, all nodes count each vote once, including those that were changed or withdrawn
+// on the other side. Subjects that an operator removes meanwhile stay removed. Then all nodes
+// restart from their stores, one of them without its disk.
 func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -35,8 +36,9 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 				t.Fatalf("%+v: %+v, %v", b, out, err)
 			}
 		}
-		// vote sends the votes of 120 named raters, and of 120 who only have an idempotency key, which fill several pages. Each is sent twice. If
-		// third is 0, 1 or 2, only that third of them vote.
+		// vote sends the votes of 120 named raters, and of 120 who only have an idempotency key,
+		// which fill several pages. Each is sent twice. If third is 0, 1 or 2, only that third of
+		// them vote.
 		vote := func(subject string, value, third int, to ...*harness.Machine) {
 			t.Helper()
 			for i := range 120 {
@@ -76,7 +78,8 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 	})
 }
 
-// wantRatings waits for gossip, and checks that every node has the final votes, rejects votes on removed subjects, and has needed no repair.
+// wantRatings waits for gossip, and checks that every node has the final votes, rejects votes on
+// removed subjects, and has needed no repair.
 func wantRatings(t *testing.T, when string, ms []*harness.Machine) {
 	t.Helper()
 	time.Sleep(15 * time.Second)

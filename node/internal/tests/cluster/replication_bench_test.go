@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// BenchmarkReplication sends 20,000 takes per second to three nodes on loopback, cycling through 100,000 keys. One operation is one second of that
-// load. lag-ms is the median age of the oldest change that a peer lacks, and B/change is the number of bytes that one change costs per peer,
+// BenchmarkReplication sends 20,000 takes per second to three nodes on loopback, cycling through
+// 100,000 keys. One operation is one second of that load. lag-ms is the median age of the oldest
+// change that a peer lacks, and B/change is the number of bytes that one change costs per peer,
 // including all overhead.
 //
 //	go test -run - -bench Replication -benchtime 15x ./node/internal/tests/cluster

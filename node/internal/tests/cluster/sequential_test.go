@@ -58,7 +58,8 @@ func inOneRegion(t *testing.T, capacity int, story func(nodes []*harness.Operato
 	})
 }
 
-// expectExact sends requests to the nodes in turn, for each way to use a limit. It calls pause after each.
+// expectExact sends requests to the nodes in turn, for each way to use a limit. It calls pause
+// after each.
 func expectExact(nodes []*harness.Operator, capacity int, pause func()) {
 	for name, use := range sequentialUses {
 		allowed := 0

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Bucket keys are never metric labels: a node with 30,000 buckets exports the same series as one with ten, and so does its peer.
+// Bucket keys are never metric labels: a node with 30,000 buckets exports the same series as one
+// with ten, and so does its peer.
 func TestBucketsAddNoSeries(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

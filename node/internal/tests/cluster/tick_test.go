@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// The refill clock ticks as often as the fastest bucket needs, also after a reload, and no more often than that on an idle node.
+// The refill clock ticks as often as the fastest bucket needs, also after a reload, and no more
+// often than that on an idle node.
 func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 	quick := func(d crdt.Definition) crdt.Definition {
 		d.Backup = &crdt.Backup{Capacity: crdt.Token, Rate: fixture.MustRate(t, "20")}

@@ -164,7 +164,8 @@ var lifeCycles = map[string]struct {
 	}},
 }
 
-// Each transcript has the seconds since the last event. After an intended change, rewrite them with -update.
+// Each transcript has the seconds since the last event. After an intended change, rewrite them with
+// -update.
 func TestTranscriptsOfTheLifeCycle(t *testing.T) {
 	for name, story := range lifeCycles {
 		t.Run(name, func(t *testing.T) {

@@ -45,7 +45,8 @@ func startAudited(t *testing.T) *audited {
 	return a
 }
 
-// send sends "METHOD PATH [BODY]" with the weakest token that it needs, and returns the body of the response.
+// send sends "METHOD PATH [BODY]" with the weakest token that it needs, and returns the body of the
+// response.
 func (a *audited) send(request string, headers ...string) string {
 	a.t.Helper()
 	words, token := append(strings.SplitN(request, " ", 3), ""), fixture.ClientsToken
@@ -60,7 +61,8 @@ var (
 	varying   = regexp.MustCompile(`(peer=127.0.0.1):\d+|(made|blocked_until)=\S+`)
 )
 
-// lines returns the audit lines that were logged since the last call. Each is cut to the text after "action=", without port numbers and times.
+// lines returns the audit lines that were logged since the last call. Each is cut to the text after
+// "action=", without port numbers and times.
 func (a *audited) lines() (lines []string) {
 	text := a.log.String()
 	for _, m := range auditLine.FindAllStringSubmatch(text[a.seen:], -1) {

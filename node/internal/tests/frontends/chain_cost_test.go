@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// chainAndGroup returns two functions that take from a chain and from a group with the same number of quotas. hasPlan gives the customer a plan.
+// chainAndGroup returns two functions that take from a chain and from a group with the same number
+// of quotas. hasPlan gives the customer a plan.
 func chainAndGroup(t testing.TB, quotas int, hasPlan bool) (chain, group func()) {
 	yaml, members := "limits:\n", []string{}
 	for i := range quotas {
@@ -53,8 +54,8 @@ func TestTakeFromTheFirstQuotaOfAChainAllocatesNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkChainAgainstGroup alternates between takes from a spending chain and from a group, and compares the fastest round of each. The chain must not
-// be slower than the group.
+// BenchmarkChainAgainstGroup alternates between takes from a spending chain and from a group, and
+// compares the fastest round of each. The chain must not be slower than the group.
 func BenchmarkChainAgainstGroup(b *testing.B) {
 	const round = 200
 	for _, quotas := range []int{2, crdt.MaxChain} {

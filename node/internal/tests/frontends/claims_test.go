@@ -44,7 +44,8 @@ type signedIn struct {
 	log program.Output
 }
 
-// startWithClaims starts an issuer, and a node whose config is claimsYAML with the replacements in oldnew.
+// startWithClaims starts an issuer, and a node whose config is claimsYAML with the replacements in
+// oldnew.
 func startWithClaims(t *testing.T, oldnew ...string) *signedIn {
 	s, keys := &signedIn{key: issuer.NewKey(t, "first")}, new(issuer.Server)
 	keys.Publish(issuer.KeySet(s.key))

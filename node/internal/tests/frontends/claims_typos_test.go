@@ -25,7 +25,8 @@ limits:
   - {name: anonymous, key: ip, capacity: 0, window: lifetime, unless: {claim: sub}}
 `
 
-// startProvider starts an issuer with discovery, and returns its name. It also serves the keys of a stranger at /other/keys.
+// startProvider starts an issuer with discovery, and returns its name. It also serves the keys of a
+// stranger at /other/keys.
 func startProvider(t *testing.T, key issuer.Key) string {
 	mux := http.NewServeMux()
 	server := httptest.NewServer(mux)
@@ -51,7 +52,8 @@ func reloadSection(o *harness.Operator, section string) string {
 	return strings.Join(warnings, "\n")
 }
 
-// sendForAMinute sends the token to each node every three seconds, in Authorization and in a cookie. It returns the share that has counted.
+// sendForAMinute sends the token to each node every three seconds, in Authorization and in a
+// cookie. It returns the share that has counted.
 func sendForAMinute(nodes []*harness.Operator, token string) float64 {
 	counted := 0
 	for range 20 {

@@ -37,7 +37,8 @@ groups:
   site: [anonymous, members, login, api, cart]
 `
 
-// middlewares returns the embedded and the remote middleware for a config, as functions that serve a request.
+// middlewares returns the embedded and the remote middleware for a config, as functions that serve
+// a request.
 func (f *frontEnds) middlewares(cfg middleware.Config, transport http.RoundTripper) map[string]func(*http.Request) int {
 	cfg.OnFailure, cfg.Logger = middleware.FailOpen, slog.New(slog.DiscardHandler)
 	c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.HTTPAddr, OnFailure: edgeclient.FailOpen, Timeout: fixture.CallTimeout, Logger: cfg.Logger,
@@ -76,7 +77,8 @@ func (f *frontEnds) counted(send func()) string {
 	return strings.Join(names, " ")
 }
 
-// everyWay returns the front ends that have the whole request, as functions that serve it with the group site.
+// everyWay returns the front ends that have the whole request, as functions that serve it with the
+// group site.
 func (f *frontEnds) everyWay(t *testing.T) map[string]func(*http.Request) int {
 	ways := f.middlewares(middleware.Config{Limit: "site"}, nil)
 	ways["check"] = func(r *http.Request) int {
@@ -257,7 +259,8 @@ groups: {both: [posts, budget]}
 	}
 }
 
-// descriptionLog is an HTTP transport that records the api.HeaderRequest header, in which a client's middleware describes an incoming request.
+// descriptionLog is an HTTP transport that records the api.HeaderRequest header, in which a
+// client's middleware describes an incoming request.
 type descriptionLog []string
 
 func (l *descriptionLog) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -53,7 +53,8 @@ func TestADenialInABatchAffectsOnlyItsTake(t *testing.T) {
 	}
 }
 
-// An address is hashed in the bucket's key if the path beside it is long. Exemptions and blocks must still match the address.
+// An address is hashed in the bucket's key if the path beside it is long. Exemptions and blocks
+// must still match the address.
 func TestPolicySeesThePartsOfALongKey(t *testing.T) {
 	f := startFrontEnds(t, `
 keys: {page: {path: 2}}
@@ -82,7 +83,8 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 	wantNoSecret(t, f.Config.DataDir)
 }
 
-// The previous release stored the secret keys of a caller-sized limit without hashing them. A node must hash such a key when it loads the bucket.
+// The previous release stored the secret keys of a caller-sized limit without hashing them. A node
+// must hash such a key when it loads the bucket.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
 	n, _, stop := nodetest.Start(t, c, node.New)
@@ -209,7 +211,8 @@ plans: {pro: {day: 100, net: 100}}`)
 	}
 }
 
-// Whether a bucket may be evicted depends on its own rate, and not on that of the key that needs the room.
+// Whether a bucket may be evicted depends on its own rate, and not on that of the key that needs
+// the room.
 func TestFastBucketsDoNotEvictEmptySlowOnes(t *testing.T) {
 	f := startFrontEnds(t, orgKey+`
 limits:

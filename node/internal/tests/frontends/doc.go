@@ -1,2 +1,3 @@
-// Package frontends tests that HTTP, Envoy, Redis, the Go API and the middleware make the same decisions.
+// Package frontends tests that HTTP, Envoy, Redis, the Go API and the middleware make the same
+// decisions.
 package frontends

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// An exempt address is allowed by every front end, and its requests are not counted. Other addresses are limited as usual.
+// An exempt address is allowed by every front end, and its requests are not counted. Other
+// addresses are limited as usual.
 func TestAnExemptAddressTakesNothing(t *testing.T) {
 	c := fixture.FileConfig(t, `
 version: 1

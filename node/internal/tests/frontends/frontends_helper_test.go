@@ -25,8 +25,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// frontEnds sends the same take to one node in every way. Each method checks the encoding that http-decisions.md documents for its front end, and decodes
-// the outcome.
+// frontEnds sends the same take to one node in every way. Each method checks the encoding that
+// http-decisions.md documents for its front end, and decodes the outcome.
 type frontEnds struct {
 	harness.Running
 	t       *testing.T
@@ -160,7 +160,8 @@ func (k sameTake) command(name string) []any {
 	return args
 }
 
-// redisTake sends a TAKE command. It returns "never" for both blocked and exceeds_capacity, which the five integers of the reply do not distinguish.
+// redisTake sends a TAKE command. It returns "never" for both blocked and exceeds_capacity, which
+// the five integers of the reply do not distinguish.
 func (f *frontEnds) redisTake(k sameTake) outcome {
 	reply, err := f.redis.Do(f.t.Context(), k.command("TAKE")...).Int64Slice()
 	switch {

@@ -50,8 +50,9 @@ type frontEndWay struct {
 	send func(sameTake) outcome
 }
 
-// Every front end produces the same outcome, usage and metrics. They differ only in the encodings that http-decisions.md documents. The methods of
-// frontEnds check those, and a case's except field lists the ones that change the outcome.
+// Every front end produces the same outcome, usage and metrics. They differ only in the encodings
+// that http-decisions.md documents. The methods of frontEnds check those, and a case's except field
+// lists the ones that change the outcome.
 func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	yaml := matrixLimits
 	for _, name := range []string{"plain", "crowded", "crowd", "address", "sized-address", "trial", "sized", "tokens", "amounts", "warns"} {
@@ -116,7 +117,8 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	}
 }
 
-// checkDecision sets up a case for an unused key, sends its take in one way, and checks the outcome, the metrics and the usage.
+// checkDecision sets up a case for an unused key, sends its take in one way, and checks the
+// outcome, the metrics and the usage.
 func (f *frontEnds) checkDecision(c decisionCase, way frontEndWay, key string) {
 	k, keyName := c.take, "org"
 	k.key = key

@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// The test provokes an "undecided" denial with a strict limit that has reached max_buckets. A cluster without a leader gives the same denial, but would
-// need a second node.
+// The test provokes an "undecided" denial with a strict limit that has reached max_buckets. A
+// cluster without a leader gives the same denial, but would need a second node.
 func TestEveryFrontEndEnforcesAStrictLimit(t *testing.T) {
 	seeds.SkipSlow(t)
 	f := startFrontEnds(t, `
@@ -52,8 +52,8 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 	}
 }
 
-// A strict limit must put the set of limits into the newer, tagged wire format. Package agreement rejects such a set until all members support that
-// format.
+// A strict limit must put the set of limits into the newer, tagged wire format. Package agreement
+// rejects such a set until all members support that format.
 func TestAStrictLimitNeedsUpgradedMembers(t *testing.T) {
 	limits := fixture.WithFile(t, fixture.Config(t), "limits: [{name: once, key: ip, capacity: 1, window: day, strict: true}]").Limits
 	if set, err := crdt.NewSet(0, 1, limits); err != nil || !set.Tagged() {

@@ -28,7 +28,8 @@ func (l oneConnection) Accept() (net.Conn, error) {
 func (oneConnection) Close() error   { return nil }
 func (oneConnection) Addr() net.Addr { return new(net.TCPAddr) }
 
-// takersOf returns a function for each front end that takes a token of the limit a, with a key of its own.
+// takersOf returns a function for each front end that takes a token of the limit a, with a key of
+// its own.
 func takersOf(o *harness.Operator) (takers map[string]func() bool, end func()) {
 	s := o.Server()
 	server, client := net.Pipe()

@@ -63,7 +63,8 @@ type Machine struct {
 	Stop func()       // stops the node, and fails the test if Run returns an error
 }
 
-// NewMachine returns the i-th machine of a network, with the limits "slow" and "hourly". It starts no node.
+// NewMachine returns the i-th machine of a network, with the limits "slow" and "hourly". It starts
+// no node.
 func NewMachine(t *testing.T, net *memnet.Network, i int, dir string) *Machine {
 	m := &Machine{T: t, Net: net, Addr: fmt.Sprintf("10.0.0.%d:7946", i+1), Config: config.Default(), Log: &program.Output{}}
 	m.Config.Node = fmt.Sprint("edge-", i)
@@ -76,7 +77,8 @@ func NewMachine(t *testing.T, net *memnet.Network, i int, dir string) *Machine {
 	return m
 }
 
-// StartCluster starts count nodes, and waits until they are ready. It calls set with the config of each.
+// StartCluster starts count nodes, and waits until they are ready. It calls set with the config of
+// each.
 func StartCluster(t *testing.T, net *memnet.Network, count int, set func(c *config.Config)) (ms []*Machine) {
 	for i := range count {
 		m := NewMachine(t, net, i, nodetest.Disk(t))
@@ -180,7 +182,8 @@ func (m *Machine) AwaitReady() {
 	m.T.Fatalf("%s not ready: %s\n%s", m.Config.Node, why, m.Log)
 }
 
-// Kill ends nodes as kill -9 would: they send nothing more, and the next start finds the data directory as it is now.
+// Kill ends nodes as kill -9 would: they send nothing more, and the next start finds the data
+// directory as it is now.
 func Kill(ms ...*Machine) {
 	links := func(do func(a, b string)) {
 		for _, m := range ms {
@@ -203,7 +206,8 @@ func Kill(ms ...*Machine) {
 	links(ms[0].Net.Heal)
 }
 
-// Crash is like Kill, but takes no time, so the next node can start before any peer notices. The old one ends in the background.
+// Crash is like Kill, but takes no time, so the next node can start before any peer notices. The
+// old one ends in the background.
 func (m *Machine) Crash() {
 	synctest.Wait()
 	m.Config.DataDir = m.copyDisk()

@@ -26,7 +26,8 @@ type Operator struct {
 // NewOperator returns a client for the nodes that run on m.
 func NewOperator(m *Machine) *Operator { return &Operator{Machine: m} }
 
-// Server returns the front ends of the current node. It creates them on first use after each start, which is not safe for concurrent use.
+// Server returns the front ends of the current node. It creates them on first use after each start,
+// which is not safe for concurrent use.
 func (o *Operator) Server() *Server {
 	o.T.Helper()
 	if o.server == nil || o.server.Node != o.Node {
@@ -52,7 +53,8 @@ func AccountsFile(version int, yaml string) string {
 	return "version: " + strconv.Itoa(version) + "\nkeys: {org: {header: X-Org}, user: {header: X-User-ID}}\n" + yaml
 }
 
-// Send sends "METHOD PATH [BODY]" with an optional Idempotency-Key. It returns the status, the RateLimit-Policy header and the body.
+// Send sends "METHOD PATH [BODY]" with an optional Idempotency-Key. It returns the status, the
+// RateLimit-Policy header and the body.
 func (o *Operator) Send(request string, id ...string) string {
 	o.T.Helper()
 	words := append(strings.SplitN(request, " ", 3), "")
@@ -82,7 +84,8 @@ func (o *Operator) OK(requests ...string) {
 	}
 }
 
-// WantUsage checks the first limit in /v1/usage. The usage may be half a token less than used, because of refill.
+// WantUsage checks the first limit in /v1/usage. The usage may be half a token less than used,
+// because of refill.
 func (o *Operator) WantUsage(query string, used, toppedUp float64) {
 	o.T.Helper()
 	_, body, _ := strings.Cut(o.Send("GET /v1/usage?"+query), "{")
@@ -120,7 +123,8 @@ func (o *Operator) Restart() {
 	o.Start()
 }
 
-// Try sends "METHOD PATH" with a body, and returns the status and the body of the response. All top-ups get the same Idempotency-Key.
+// Try sends "METHOD PATH" with a body, and returns the status and the body of the response. All
+// top-ups get the same Idempotency-Key.
 func (o *Operator) Try(call, body string) (status int, response string) {
 	method, path, _ := strings.Cut(call, " ")
 	r, w := httptest.NewRequestWithContext(context.Background(), method, path, strings.NewReader(body)), httptest.NewRecorder()

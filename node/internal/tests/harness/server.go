@@ -1,4 +1,5 @@
-// Package harness starts nodes for the tests of the packages under node. Its configs and clients are in package fixture.
+// Package harness starts nodes for the tests of the packages under node. Its configs and clients
+// are in package fixture.
 //
 //	Test needs                                Use
 //	real listeners on loopback                StartNode
@@ -44,11 +45,13 @@ type Parts interface {
 
 	// RestoredAll reports whether the node has caught up and has read all its stores.
 	RestoredAll() bool
-	// Hears reports whether the node gets a writer's changes from gossip, and so need not read them from a store.
+	// Hears reports whether the node gets a writer's changes from gossip, and so need not read them
+	// from a store.
 	Hears(node string, writer uint64) bool
 	// Commit makes a write durable, as an administrative request does.
 	Commit(context.Context, []durable.Batch) (durable.Receipt, error)
-	// ReloadFrom does what POST /-/reload does, with any file. A node in virtual time has none, because watching it would stop the clock.
+	// ReloadFrom does what POST /-/reload does, with any file. A node in virtual time has none,
+	// because watching it would stop the clock.
 	ReloadFrom(path string, force bool) (warnings []string, err error)
 	// FrontEnds creates the node's front ends without listeners. Tests call NewServer instead.
 	FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics http.Handler, redis func(context.Context, net.Listener) error, err error)

@@ -119,7 +119,8 @@ var (
 
 func long(n int) string { return strings.Repeat("a", n) }
 
-// join returns the key that a caller writes for some values. It escapes nothing: the values include escaped ones.
+// join returns the key that a caller writes for some values. It escapes nothing: the values include
+// escaped ones.
 func join(values []string) string { return strings.Join(values, "|") }
 
 func singles(lists ...[]string) (inputs [][]string) {
@@ -174,24 +175,28 @@ func compositeInputs(places []string) [][]string {
 		[]string{""}, []string{"Bearer X"}, []string{ipv6}, []string{hashOfX}, []string{overflow}, []string{long(256)})
 }
 
-// source returns the kind and the name in a key source. For header=X-User,hash they are "header" and "X-User".
+// source returns the kind and the name in a key source. For header=X-User,hash they are "header"
+// and "X-User".
 func source(place string) (kind, name string) {
 	place, _, _ = strings.Cut(place, ",")
 	kind, name, _ = strings.Cut(place, "=")
 	return kind, name
 }
 
-// omitted reports whether a call is left out because the release's Go calls disagree with each other about the key, and are meant to agree:
+// omitted reports whether a call is left out because the release's Go calls disagree with each
+// other about the key, and are meant to agree:
 //
-//   - A composite key with the wrong number of parts. Take, Decide and Reset reject it, and the others accept it. All are to use the bucket that
-//     Charge uses, so only Charge is recorded.
-//   - The key of an overflow bucket. Take, Decide and Reset hash it, and the others use it as it is. All are to hash it, so only Take is
-//     recorded. If the number of parts is wrong too, none is.
+//   - A composite key with the wrong number of parts. Take, Decide and Reset reject it, and the
+//     others accept it. All are to use the bucket that Charge uses, so only Charge is recorded.
+//   - The key of an overflow bucket. Take, Decide and Reset hash it, and the others use it as it
+//     is. All are to hash it, so only Take is recorded. If the number of parts is wrong too, none is.
 //
-// The release's middleware treats the wrong number of parts, and a key that normalization makes too long, as a failure of the node. It is to
-// accept the one and to return 400 for the other, so neither is recorded.
+// The release's middleware treats the wrong number of parts, and a key that normalization makes too
+// long, as a failure of the node. It is to accept the one and to return 400 for the other, so
+// neither is recorded.
 //
-// Neither rule of the list applies to a key that is empty or too long, which all of them reject for a composite limit.
+// Neither rule of the list applies to a key that is empty or too long, which all of them reject for
+// a composite limit.
 func (f *fixture) omitted(call, key string) bool {
 	if call == "Middleware" { // it hashes a long key first
 		key = string(api.AppendKey(nil, key))

@@ -78,7 +78,8 @@ func (f *fixture) shouldRateLimit(d descriptor, values []string) string {
 	message := new(commonv3.RateLimitDescriptor)
 	keys, values := d.entries(values)
 	for i, key := range keys {
-		// Envoy sends values that are not UTF-8, which Go's encoder rejects unless the field is passed as raw bytes.
+		// Envoy sends values that are not UTF-8, which Go's encoder rejects unless the field is
+		// passed as raw bytes.
 		entry := &commonv3.RateLimitDescriptor_Entry{Key: key}
 		entry.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, 2, protowire.BytesType), values[i]))
 		message.Entries = append(message.Entries, entry)

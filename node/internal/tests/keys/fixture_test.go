@@ -38,7 +38,8 @@ const (
 	unsent   = "unsent"
 )
 
-// fixture is a node with one limit, and its clients. Each limit has its own node, because votes use one limit per node, and blocks apply to all.
+// fixture is a node with one limit, and its clients. Each limit has its own node, because votes use
+// one limit per node, and blocks apply to all.
 type fixture struct {
 	limitCase
 	t      *testing.T
@@ -53,8 +54,8 @@ type fixture struct {
 	redis      *redis.Client
 	envoy      ratelimitv3.RateLimitServiceClient
 
-	// marks holds the usage that each bucket is given between calls. No two buckets have the same, so the usage that a read-only call returns shows
-	// which bucket it has read.
+	// marks holds the usage that each bucket is given between calls. No two buckets have the same,
+	// so the usage that a read-only call returns shows which bucket it has read.
 	marks map[string]int64
 }
 
@@ -107,7 +108,8 @@ func (f *fixture) must(err error) {
 	}
 }
 
-// observe adds to a call's result the keys of the buckets that the call has changed. It then resets their usage to the values in f.marks.
+// observe adds to a call's result the keys of the buckets that the call has changed. It then resets
+// their usage to the values in f.marks.
 func (f *fixture) observe(result string) string {
 	var changed []string
 	keys, _ := f.node.BucketKeys(f.limit, 0, math.MaxInt)
@@ -135,12 +137,14 @@ func (f *fixture) observe(result string) string {
 	return strings.Join(changed, " and ")
 }
 
-// used returns the usage of a bucket. It rounds the result, because sized limits refill a little during the test.
+// used returns the usage of a bucket. It rounds the result, because sized limits refill a little
+// during the test.
 func (f *fixture) used(key string) int64 {
 	return int64(math.Round(f.node.LookAt(f.limit.For(key), key).Used.Tokens()))
 }
 
-// marked identifies the bucket that a call has read, given the usage that the call returned. It returns the quoted key with that usage in f.marks.
+// marked identifies the bucket that a call has read, given the usage that the call returned. It
+// returns the quoted key with that usage in f.marks.
 func (f *fixture) marked(used float64) string {
 	for key, mark := range f.marks {
 		if mark != 0 && mark == int64(math.Round(used)) {
@@ -194,7 +198,8 @@ func (f *fixture) resultOf(err error) string {
 	return strconv.Itoa(refusal.Status)
 }
 
-// command sends a Redis command whose reply begins with 1 if it is denied. No bucket runs empty, so only a block denies.
+// command sends a Redis command whose reply begins with 1 if it is denied. No bucket runs empty, so
+// only a block denies.
 func (f *fixture) command(words ...string) string {
 	args := make([]any, len(words))
 	for i, word := range words {

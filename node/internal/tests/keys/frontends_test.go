@@ -19,7 +19,8 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// call is one way to reach a bucket. Names are in lower case for HTTP, in upper case for Redis, and in mixed case for Go.
+// call is one way to reach a bucket. Names are in lower case for HTTP, in upper case for Redis, and
+// in mixed case for Go.
 type call struct {
 	name string
 	do   func(values []string) (result string)
@@ -31,7 +32,8 @@ type family struct {
 	calls []call
 }
 
-// families returns all calls, in the order in which they run. Within a family, calls that only read or refund follow those that create buckets.
+// families returns all calls, in the order in which they run. Within a family, calls that only read
+// or refund follow those that create buckets.
 func (f *fixture) families() []family {
 	return []family{{"KEY", f.keyCalls()}, {"NAMED", f.namedCalls()}, {"ENVOY", f.envoyCalls()}, {"REQUEST", f.requestCalls()}, {"PARTS", f.partsCalls()}}
 }
@@ -89,8 +91,9 @@ func (f *fixture) keyCalls() []call {
 
 // namedCalls returns the calls that pass each part of the key by its name.
 //
-// /v1/usage and top-ups accept both a raw value and the form in which responses show it, such as a hash, and choose by which bucket is in use. So they
-// run twice: first when only keyCalls have used a bucket, that of the form in responses, and again after the calls by name have used theirs.
+// /v1/usage and top-ups accept both a raw value and the form in which responses show it, such as a
+// hash, and choose by which bucket is in use. So they run twice: first when only keyCalls have used
+// a bucket, that of the form in responses, and again after the calls by name have used theirs.
 func (f *fixture) namedCalls() []call {
 	query := func(v []string) string {
 		q := url.Values{}
@@ -160,8 +163,9 @@ func (f *fixture) requestCalls() []call {
 	}
 }
 
-// partsCalls returns the functions that split or check a key instead of building one. A result with a single part is formatted like a key, so that the
-// golden file groups it with the calls that return the same key.
+// partsCalls returns the functions that split or check a key instead of building one. A result with
+// a single part is formatted like a key, so that the golden file groups it with the calls that
+// return the same key.
 func (f *fixture) partsCalls() []call {
 	list := func(parts []string) string {
 		if len(parts) == 1 {

@@ -67,7 +67,8 @@ func TestGoCallsAcceptTheSameKeys(t *testing.T) {
 	}
 }
 
-// With FailOpen, a request would pass uncounted if the middleware mistook an invalid key for a failure of the node.
+// With FailOpen, a request would pass uncounted if the middleware mistook an invalid key for a
+// failure of the node.
 func TestTheMiddlewareFailsOpenForNoKey(t *testing.T) {
 	f := start(t, limitCase{key: "[org, email]", blocks: []string{"org=bad"}})
 	defer f.stop()

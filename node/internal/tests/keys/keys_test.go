@@ -1,13 +1,16 @@
-// Package keys tests that every front end builds the bucket keys of release 4ab249f. Keys are a stored format: one changed byte resets a
-// customer's usage. Where the release's front ends disagree, the test records each result; that does not make it desirable.
+// Package keys tests that every front end builds the bucket keys of release 4ab249f. Keys are a
+// stored format: one changed byte resets a customer's usage. Where the release's front ends
+// disagree, the test records each result; that does not make it desirable.
 //
-// testdata/keys.golden is that release's output, and must not be recorded from later code. So this package uses only the release's public API.
-// After adding a case, copy this directory into a checkout of the release, run this there, and copy the file back:
+// testdata/keys.golden is that release's output, and must not be recorded from later code. So this
+// package uses only the release's public API. After adding a case, copy this directory into a
+// checkout of the release, run this there, and copy the file back:
 //
 //	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys -run TestKeysAreThoseOfTheRelease
 //
-// testdata/corrected.golden replaces the lines on which the release misapplied a block or an exemption, or guessed whom a top-up was for. No key
-// differs there, except that a Bearer credential ends at white space, and that a key that lowercasing makes too long is hashed.
+// testdata/corrected.golden replaces the lines on which the release misapplied a block or an
+// exemption, or guessed whom a top-up was for. No key differs there, except that a Bearer
+// credential ends at white space, and that a key that lowercasing makes too long is hashed.
 package keys
 
 import (

@@ -1,2 +1,3 @@
-// Package limits tests lockouts, resets, short windows, conditions and strict limits on clusters in virtual time.
+// Package limits tests lockouts, resets, short windows, conditions and strict limits on clusters in
+// virtual time.
 package limits

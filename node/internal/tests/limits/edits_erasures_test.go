@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// rekeyed is a limit whose key setting the test edits. The keys X-Org and org read the same header, so an edit from one to the other is only a rename.
+// rekeyed is a limit whose key setting the test edits. The keys X-Org and org read the same header,
+// so an edit from one to the other is only a rename.
 type rekeyed struct {
 	name, settings string
 	use            []string // requests that make bob's next take fail
@@ -26,7 +27,8 @@ var rekeyedLimits = []rekeyed{
 	{"lockout", "capacity: 100, refill_rate: 100/s, lockout: 5h", []string{"POST /v1/take/a/bob?cost=100", "POST /v1/take/a/bob?cost=100"}},
 }
 
-// by returns the settings for editor.edit. Another limit keeps all names in use, so that each can be erased.
+// by returns the settings for editor.edit. Another limit keeps all names in use, so that each can
+// be erased.
 func (k rekeyed) by(key string) string {
 	const other = "{name: b, key: [org, user, {header: X-Org}], capacity: 1, window: day"
 	return fmt.Sprintf("key: %s, %s}, %s", strings.Replace(key, "X-Org", "{header: X-Org}", 1), k.settings, other)
@@ -46,8 +48,8 @@ func (k rekeyed) exhaust(o *harness.Operator) {
 	time.Sleep(2 * time.Second)
 }
 
-// want checks on every node whether bob's usage or lockout still exists. It first waits for the limit named lockout to refill, so that only its lockout
-// can deny the take.
+// want checks on every node whether bob's usage or lockout still exists. It first waits for the
+// limit named lockout to refill, so that only its lockout can deny the take.
 func (k rekeyed) want(isKept bool, nodes []*harness.Operator) {
 	k.awaitLeader()
 	time.Sleep(3 * time.Second)
@@ -105,7 +107,8 @@ func TestAnErasureFollowsTheCustomerThroughEditsOfTheKey(t *testing.T) {
 	}
 }
 
-// erasuresAfterEdit are an edit of the key, the erasure that follows it, and whether that keeps the usage of org=bob.
+// erasuresAfterEdit are an edit of the key, the erasure that follows it, and whether that keeps the
+// usage of org=bob.
 var erasuresAfterEdit = []struct {
 	key, erased string
 	isKept      bool

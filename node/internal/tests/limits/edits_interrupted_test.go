@@ -165,8 +165,8 @@ func TestARestoredReservationIsSettledWithThePresentAmount(t *testing.T) {
 	})
 }
 
-// The 90s window and the minute window start within the same minute, so the edit carries the usage over. The reservation's estimate must then be
-// refunded in the new window.
+// The 90s window and the minute window start within the same minute, so the edit carries the usage
+// over. The reservation's estimate must then be refunded in the new window.
 func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 100, window: 90s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
@@ -183,8 +183,8 @@ func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) 
 	})
 }
 
-// A removed limit's usage is kept for 30 days, in case the edit is reverted. After that a backup must omit it, even on a node that has just started and
-// has not yet deleted expired buckets.
+// A removed limit's usage is kept for 30 days, in case the edit is reverted. After that a backup
+// must omit it, even on a node that has just started and has not yet deleted expired buckets.
 func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
 	const settings = "capacity: 100, window: lifetime"
 	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {

@@ -10,8 +10,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// In its last minute, a window also accepts buckets that belong to the next window. The bucket of the one-minute window began after the current 2m
-// window, but must not be mistaken for one of the next.
+// In its last minute, a window also accepts buckets that belong to the next window. The bucket of
+// the one-minute window began after the current 2m window, but must not be mistaken for one of the
+// next.
 func TestARevertInTheLastMinuteOfAWindowKeepsItsUsage(t *testing.T) {
 	withEdits(t, "capacity: 100, window: 2m", func(e *editor) {
 		time.Sleep(time.Until(time.Now().Truncate(2 * time.Minute).Add(time.Minute + time.Second)))
@@ -66,7 +67,8 @@ func TestUsageThatIsSetAsideOutlivesItsWindowWithItsTopUp(t *testing.T) {
 	})
 }
 
-// The top-up was made for a daily window. It stays valid only because an edit has continued that window as a month.
+// The top-up was made for a daily window. It stays valid only because an edit has continued that
+// window as a month.
 func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 1, limitA("capacity: 0, window: day"), func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -81,8 +83,9 @@ func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
 	})
 }
 
-// A quota that does not keep its previous window reuses the bucket for the next one, before the periodic sweep of buckets can see the old usage. When
-// the edit to a daily window makes the top-up valid again, the usage that it paid for must return too.
+// A quota that does not keep its previous window reuses the bucket for the next one, before the
+// periodic sweep of buckets can see the old usage. When the edit to a daily window makes the top-up
+// valid again, the usage that it paid for must return too.
 func TestALongerWindowBringsBackTheUsageOfAnEndedTopUp(t *testing.T) {
 	withEdits(t, "capacity: 100, window: minute", func(e *editor) {
 		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=1050")

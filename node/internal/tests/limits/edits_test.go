@@ -16,7 +16,8 @@ import (
 
 const day = 24 * time.Hour
 
-// editor is a cluster with a limit named a, and applies edits of that limit in the way that how names. Tests begin on Saturday, 1 January 2000.
+// editor is a cluster with a limit named a, and applies edits of that limit in the way that how
+// names. Tests begin on Saturday, 1 January 2000.
 type editor struct {
 	*harness.Operator // the last node, which learns of edits from the first
 	nodes             []*harness.Operator
@@ -378,7 +379,8 @@ func TestAnEditToShadowModeCancelsDebts(t *testing.T) {
 	})
 }
 
-// The first node of a rolling restart syncs before its peers have its edit, so it gets their buckets as they were under the higher capacity.
+// The first node of a rolling restart syncs before its peers have its edit, so it gets their
+// buckets as they were under the higher capacity.
 func TestARestartWithALowerCapacityForgivesTheUsageOfTheDowntime(t *testing.T) {
 	const high, low = "capacity: 1000, refill_rate: 2/m", "capacity: 200, refill_rate: 2/m" // at 1/d, the cap on debts would hide the fault
 	const highPlan, lowPlan = ";plans: {pro: {a: 2000}}", ";plans: {pro: {a: 500}}"

@@ -46,7 +46,8 @@ var guideCalls = []struct{ request, limits string }{
 
 var verdictFields = regexp.MustCompile(`^\d+|"(key|allowed|reason|remaining|used|topped_up)":[^,}]*`)
 
-// playFlood returns what ordinary users of the other limits are told during a flood, followed by the exports of those limits.
+// playFlood returns what ordinary users of the other limits are told during a flood, followed by
+// the exports of those limits.
 func playFlood(t *testing.T, seed uint64, maxMemory int64) (told []string) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	targets := []string{"login", "trap", "trial", "metered", "burst", "daily", "sliding"}

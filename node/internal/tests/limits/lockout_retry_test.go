@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// ordinaryAndStrict plays a story twice on three nodes. Each %[1]v in the config is the value of strict.
+// ordinaryAndStrict plays a story twice on three nodes. Each %[1]v in the config is the value of
+// strict.
 func ordinaryAndStrict(t *testing.T, yaml string, play func(t *testing.T, nodes []*harness.Operator)) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// escalating returns a config whose limit login has these settings. Its bucket is full again before any lockout ends.
+// escalating returns a config whose limit login has these settings. Its bucket is full again before
+// any lockout ends.
 func escalating(settings string) string {
 	return "limits: [{name: login, key: user, capacity: 1, refill_rate: 1/2s, " + settings + "}, {name: other, capacity: 1, window: day}]\n"
 }
@@ -28,7 +29,8 @@ func lockOut(key string, seconds int, nodes ...*harness.Operator) {
 	}
 }
 
-// sitOut calls lockOut, and then waits until the lockout has ended and the debt of simultaneous takes is repaid.
+// sitOut calls lockOut, and then waits until the lockout has ended and the debt of simultaneous
+// takes is repaid.
 func sitOut(key string, seconds int, nodes ...*harness.Operator) {
 	nodes[0].T.Helper()
 	lockOut(key, seconds, nodes...)

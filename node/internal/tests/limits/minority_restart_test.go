@@ -25,13 +25,15 @@ var (
 	lastingKinds = []string{"hours", "day", "month", "lifetime", "sliding", "bucket"}
 )
 
-// minority is the node of three that a test cuts off. Each limit is named KIND-POLICY, and has a capacity of 90.
+// minority is the node of three that a test cuts off. Each limit is named KIND-POLICY, and has a
+// capacity of 90.
 type minority struct {
 	*harness.Machine
 	others []*harness.Machine
 }
 
-// playMinority starts a cluster in which the keys a and b have used 11 of each lasting limit. The story begins 20 s after midnight.
+// playMinority starts a cluster in which the keys a and b have used 11 of each lasting limit. The
+// story begins 20 s after midnight.
 func playMinority(t *testing.T, voters int, story func(m minority)) {
 	yaml := "limits:\n- {name: backed, key: org, capacity: 90, refill_rate: 1/d, backup: {capacity: 5, refill_rate: 1/d}}"
 	for kind, setting := range minorityKinds {

@@ -51,8 +51,9 @@ func TestLockoutOnlyResetKeepsTheUsage(t *testing.T) {
 	})
 }
 
-// Simultaneous credits on two nodes give back more than was used. Each node then evicts the idle bucket at a different time. A reset on the node that
-// still has the old bucket gossips it to the node that has started a new one, where the surplus must not cancel new takes.
+// Simultaneous credits on two nodes give back more than was used. Each node then evicts the idle
+// bucket at a different time. A reset on the node that still has the old bucket gossips it to the
+// node that has started a new one, where the surplus must not cancel new takes.
 func TestAResetDoesNotReviveASurplusOfCredits(t *testing.T) {
 	harness.Story(t, 2, limitA("capacity: 10, refill_rate: 1/h, ttl: 20s"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		forAllKeys := func(n *harness.Operator, request string) {

@@ -13,7 +13,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// sleepUntilInto sleeps until the next moment that lies at the offset into within a window of the given length.
+// sleepUntilInto sleeps until the next moment that lies at the offset into within a window of the
+// given length.
 func sleepUntilInto(length, into time.Duration) {
 	time.Sleep((length + into - time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))%length) % length)
 }
@@ -86,8 +87,9 @@ func TestRefillContinuesAfterAShortWindowIsShortened(t *testing.T) {
 	}
 }
 
-// A bucket's generation number records only the minute in which its window starts. So the one-minute window that starts at 60 s and the 90s window that
-// starts at 90 s have the same number, but must not share usage.
+// A bucket's generation number records only the minute in which its window starts. So the
+// one-minute window that starts at 60 s and the 90s window that starts at 90 s have the same
+// number, but must not share usage.
 func TestAnEditBetweenAMinuteAnd90sMovesNoUsage(t *testing.T) {
 	harness.LongStory(t)
 	withEdits(t, "capacity: 100, window: minute", func(e *editor) {

@@ -8,8 +8,9 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// Under overload, every node spends the same refill before it hears from the others, and the resulting debt keeps the cluster at the rate. If a
-// shadow limit dropped that debt at each merge, it would report far fewer denials than the enforced limit makes.
+// Under overload, every node spends the same refill before it hears from the others, and the
+// resulting debt keeps the cluster at the rate. If a shadow limit dropped that debt at each merge,
+// it would report far fewer denials than the enforced limit makes.
 func TestShadowBucketPredictsDenialsUnderOverload(t *testing.T) {
 	const limits = `limits:
   - {name: enforced, capacity: 100, refill_rate: 100/s}

@@ -100,7 +100,8 @@ func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
 	}
 }
 
-// takeAndCheck makes 20 takes on alternating nodes, at growing intervals, and checks the usage after each. It stops once the test has failed.
+// takeAndCheck makes 20 takes on alternating nodes, at growing intervals, and checks the usage
+// after each. It stops once the test has failed.
 func (u *windowUsage) takeAndCheck(t *testing.T) {
 	for i := 0; i < 20 && !t.Failed(); i++ {
 		u.take(u.nodes[(i+2)%len(u.nodes)])

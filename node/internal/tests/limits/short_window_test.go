@@ -71,8 +71,9 @@ func TestShortWindowsWorkWithOtherSettings(t *testing.T) {
 	})
 }
 
-// Three nodes 80 ms apart receive three times the limit for a minute. The test starts them at several offsets within a second, because a short window
-// rounds each node's refill clock to whole windows, and at some offsets the nodes round differently.
+// Three nodes 80 ms apart receive three times the limit for a minute. The test starts them at
+// several offsets within a second, because a short window rounds each node's refill clock to whole
+// windows, and at some offsets the nodes round differently.
 func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for phase := time.Duration(0); phase < time.Second; phase += 125 * time.Millisecond {

@@ -14,7 +14,8 @@ import (
 
 const proIsInUse = "removes the plan pro, which customers still have"
 
-// wantFault checks that the log, the metric and the status show a rejection. If fault is "", the metric and the status must show none.
+// wantFault checks that the log, the metric and the status show a rejection. If fault is "", the
+// metric and the status must show none.
 func wantFault(o *harness.Operator, fault string) {
 	o.T.Helper()
 	status, metric := `"file_error":""`, "1"
@@ -37,7 +38,8 @@ func wantVersion(o *harness.Operator, want uint64) {
 	}
 }
 
-// startCutOff starts the last node while it reaches no other. It returns that node, and a function that ends the partition.
+// startCutOff starts the last node while it reaches no other. It returns that node, and a function
+// that ends the partition.
 func (c *billedCluster) startCutOff() (last *harness.Operator, heal func()) {
 	last = c.nodes[2]
 	cut := func(isCut bool) {
@@ -223,7 +225,8 @@ func TestAMinorityThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 	})
 }
 
-// A node with an empty disk and one that was down are a majority, but neither knows the subscriber. Strict limits wait for the third node.
+// A node with an empty disk and one that was down are a majority, but neither knows the subscriber.
+// Strict limits wait for the third node.
 func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
 	harness.LongStory(t)
 	seeds.SkipSlow(t)

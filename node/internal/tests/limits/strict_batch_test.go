@@ -81,14 +81,16 @@ func outcomes(results []string) string {
 	return string(letters)
 }
 
-// oneCall is the longest that one call to the coordinator may take. It allows for opening a connection in each direction.
+// oneCall is the longest that one call to the coordinator may take. It allows for opening a
+// connection in each direction.
 const oneCall = 5 * roundTrip
 
 // The single takes go to the coordinator, so that no result depends on when gossip arrives.
 func TestABatchEqualsItsTakesInOrder(t *testing.T) {
 	seeds.SkipSlow(t)
-	// The comparison ignores what may differ between a batch and single takes. Retry delays have a random part, which also decides which limit a denied
-	// group names first. For a cost above the capacity, a batch reports the tokens that remained before its first take.
+	// The comparison ignores what may differ between a batch and single takes. Retry delays have a
+	// random part, which also decides which limit a denied group names first. For a cost above the
+	// capacity, a batch reports the tokens that remained before its first take.
 	ignored := regexp.MustCompile(`"retry_after_ms":\d+|batch-|single-`)
 	tightest := regexp.MustCompile(`^{"allowed":false,.*("reason":"\w+").*("limits":)`)
 	level := regexp.MustCompile(`"remaining":\d+`)

@@ -39,7 +39,8 @@ func strictStory(t *testing.T, count int, play func(net *memnet.Network, nodes [
 	})
 }
 
-// burst sends the same request 60 times at once, spread over the nodes, and returns how many were allowed.
+// burst sends the same request 60 times at once, spread over the nodes, and returns how many were
+// allowed.
 func burst(nodes []*harness.Operator, request string) int {
 	var allowed atomic.Int64
 	var all sync.WaitGroup
@@ -171,7 +172,8 @@ func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
 		harness.Partition(net, true, a.Machine, nodes[1].Machine, nodes[2].Machine)
 		time.Sleep(5 * time.Second)
 		a.Want(post(credit), "^503 .*may or may not")
-		// The response must be a denial, because an Envoy that fails open would allow the take after an error.
+		// The response must be a denial, because an Envoy that fails open would allow the take
+		// after an error.
 		if got := a.Want(post(credit, take, charge), "^429 .*undecided"); strings.Contains(got, "rate_limited") {
 			t.Errorf("wrong reason: %s", got)
 		}

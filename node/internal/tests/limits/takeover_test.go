@@ -12,7 +12,8 @@ import (
 
 const perMinute, per90s = "capacity: 100, window: minute", "capacity: 100, window: 90s"
 
-// untilSecond sleeps until the given second of the next three-minute period. In it, a minute starts at second 60, and a 90s window at second 90.
+// untilSecond sleeps until the given second of the next three-minute period. In it, a minute starts
+// at second 60, and a 90s window at second 90.
 func untilSecond(second time.Duration) { sleepUntilInto(3*time.Minute, second*time.Second) }
 
 func TestARefundFollowsItsEstimateIntoTheWindowThatTakesItOver(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// The edit from beforeEdit to afterEdit removes three limits, a key and a plan, and changes the key of a fourth limit.
+// The edit from beforeEdit to afterEdit removes three limits, a key and a plan, and changes the key
+// of a fourth limit.
 const (
 	beforeEdit = `limits:
   - {name: quota, key: org, capacity: 5, window: day}

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Charge counts usage that has already happened. It also counts for blocked customers, and beyond the capacity.
+// Charge counts usage that has already happened. It also counts for blocked customers, and beyond
+// the capacity.
 func (m *Model) Charge(r Request) {
 	for _, l := range m.Config.Resolve(r.Target) {
 		cost, _ := m.costOf(r, l)
@@ -21,8 +22,9 @@ func (m *Model) Charge(r Request) {
 	}
 }
 
-// Credit gives tokens back, on the given number of nodes at the same moment. Concurrent credits add up, unless each is larger than the effective
-// capacity, in which case they count once. A credit that names amounts does not affect limits that count requests.
+// Credit gives tokens back, on the given number of nodes at the same moment. Concurrent credits add
+// up, unless each is larger than the effective capacity, in which case they count once. A credit
+// that names amounts does not affect limits that count requests.
 func (m *Model) Credit(r Request, nodes int) {
 	for _, l := range m.Config.Resolve(r.Target) {
 		if l.InFlight || m.skipsBan(r, l, BanSkippedByCredit) {
@@ -45,7 +47,8 @@ func (m *Model) Credit(r Request, nodes int) {
 	}
 }
 
-// adjust adds tokens to a bucket's usage, up to the bound on debts. If tokens is negative, it gives back at most what was used.
+// adjust adds tokens to a bucket's usage, up to the bound on debts. If tokens is negative, it gives
+// back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
 	b.requested = true
 	if tokens > 0 && m.Config.Limit(b.Limit).IsBan() {
@@ -68,7 +71,8 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 	m.noteWrite(b, tokens)
 }
 
-// boundDebt allows for the bound on debts after a burst on several nodes has exceeded it. They apply it at some time after they have heard of all takes.
+// boundDebt allows for the bound on debts after a burst on several nodes has exceeded it. They
+// apply it at some time after they have heard of all takes.
 func (m *Model) boundDebt(b *Bucket) {
 	l := m.Config.Limit(b.Limit)
 	hasDebts := l.UsesRefillClock() && !l.Shadow && !b.Overflow
@@ -77,7 +81,8 @@ func (m *Model) boundDebt(b *Bucket) {
 	}
 }
 
-// maxUsed returns the bound on the usage of a bucket that refills. A shadow limit and an overflow bucket have no debt.
+// maxUsed returns the bound on the usage of a bucket that refills. A shadow limit and an overflow
+// bucket have no debt.
 func (m *Model) maxUsed(b *Bucket) int64 {
 	size := m.SizeOf(b)
 	switch l := m.Config.Limit(b.Limit); {

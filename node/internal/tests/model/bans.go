@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// A ban is a limit with count_when. A request takes nothing from it, and is denied if no token is left. Counting is a separate step.
+// A ban is a limit with count_when. A request takes nothing from it, and is denied if no token is
+// left. Counting is a separate step.
 
-// CountWhen selects the requests that a ban counts. At most one of the lists is set. Without both, allowed requests count.
+// CountWhen selects the requests that a ban counts. At most one of the lists is set. Without both,
+// allowed requests count.
 type CountWhen struct {
 	Conditions []Condition // at most one
 	DeniedBy   []string
@@ -23,7 +25,8 @@ func (c *CountWhen) hasStatus(status int) bool {
 	return inClass || slices.Contains(c.Statuses, fmt.Sprint(status))
 }
 
-// selects reports whether a request matches the condition of a ban. Nothing counts unless the caller supplies all that the ban's conditions read.
+// selects reports whether a request matches the condition of a ban. Nothing counts unless the
+// caller supplies all that the ban's conditions read.
 func (m *Model) selects(l Limit, r Request) bool {
 	lacks := func(c Condition) bool { return r.Attributes == nil || !c.isSupplied(r.Attributes) }
 	if slices.ContainsFunc(slices.Concat(l.When, l.Unless, l.CountWhen.Conditions), lacks) {
@@ -79,7 +82,8 @@ func (m *Model) countDecision(d Decision) {
 			surely, possibly = d.isDeniedBy(c.DeniedBy, v.position)
 			as = BanCountsDenial
 		}
-		// Another node may have counted or started a lockout at the same moment. Simultaneous counts can cause debt.
+		// Another node may have counted or started a lockout at the same moment. Simultaneous
+		// counts can cause debt.
 		hasChanged := m.Visible(b).Used != v.Bucket.Used || !m.LockOf(b).AtMost.Equal(v.Lock.AtMost)
 		switch {
 		case possibly && (!surely || hasChanged && v.Outcome == Allowed):
@@ -90,7 +94,8 @@ func (m *Model) countDecision(d Decision) {
 	}
 }
 
-// isDeniedBy reports whether the request at a position in the decision is rate limited, and has used up one of the named limits.
+// isDeniedBy reports whether the request at a position in the decision is rate limited, and has
+// used up one of the named limits.
 func (d *Decision) isDeniedBy(names []string, position int) (surely, possibly bool) {
 	for _, v := range d.Verdicts {
 		switch {
@@ -98,7 +103,8 @@ func (d *Decision) isDeniedBy(names []string, position int) (surely, possibly bo
 		case d.Outcome == Allowed, v.Denies() && v.Outcome != RateLimited:
 			return false, false
 		case slices.Contains(names, v.Limit.Name) && v.mayDeny() && !v.Bucket.Overflow:
-			// If another take of a batch needs the same bucket, a denial does not show that the bucket is used up.
+			// If another take of a batch needs the same bucket, a denial does not show that the
+			// bucket is used up.
 			isAlone := v.Limit.InFlight || v.Level == v.Effective()*Token-v.Bucket.Used
 			surely, possibly = surely || !v.Unsure && isAlone && !v.Bucket.Unknown, true
 		}
@@ -106,7 +112,8 @@ func (d *Decision) isDeniedBy(names []string, position int) (surely, possibly bo
 	return surely, possibly
 }
 
-// Observe counts the response to a request in the bans that have its status. It returns bounds on the number of buckets that have counted it.
+// Observe counts the response to a request in the bans that have its status. It returns bounds on
+// the number of buckets that have counted it.
 func (m *Model) Observe(r Request, status int) (least, most int) {
 	for _, l := range m.Config.Resolve(r.Target) {
 		if !l.IsBan() || !l.CountWhen.hasStatus(status) || !l.AppliesTo(r.Attributes) || !m.selects(l, r) {
@@ -125,7 +132,8 @@ func (m *Model) Observe(r Request, status int) (least, most int) {
 	return least, most
 }
 
-// count adds tokens to the usage of a ban, without causing debt. Nothing counts while the ban denies the key, or would deny it in shadow mode.
+// count adds tokens to the usage of a ban, without causing debt. Nothing counts while the ban
+// denies the key, or would deny it in shadow mode.
 func (m *Model) count(b *Bucket, tokens int64, as Feature) (surely, possibly bool) {
 	l, capacity := m.Config.Limit(b.Limit), m.SizeOf(b).Capacity
 	v := Verdict{Limit: *l, Bucket: m.Visible(b), Capacity: capacity, ToppedUp: m.ToppedUp(b)}
@@ -173,7 +181,8 @@ func (m *Model) mayCount(b *Bucket, tokens int64) {
 	m.locks[b.BucketID] = lock
 }
 
-// alone returns the decision of a ban by itself. Its lockout does not depend on what the other limits of the request say.
+// alone returns the decision of a ban by itself. Its lockout does not depend on what the other
+// limits of the request say.
 func (d *Decision) alone(v Verdict) Decision {
 	if d.Outcome == Allowed || v.Outcome == Allowed && !v.Unsure {
 		return Decision{Outcome: Allowed, Verdicts: []Verdict{v}}
@@ -197,7 +206,8 @@ func (m *Model) tallyBan(d Decision, v Verdict) {
 	m.reach(BanLocksBesideDenial, startsLockout && otherDenies)
 }
 
-// skipsBan reports whether a charge or a credit leaves a limit alone, because it is a ban that the request does not name.
+// skipsBan reports whether a charge or a credit leaves a limit alone, because it is a ban that the
+// request does not name.
 func (m *Model) skipsBan(r Request, l Limit, as Feature) bool {
 	skips := l.IsBan() && l.Name != r.Target
 	m.reach(as, skips && m.Used(m.Lookup(l, r.Keys)) > 0)

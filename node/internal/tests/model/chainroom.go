@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// roomWait is the longest Retry-After for tokens that are held for the estimates in other quotas. It is the default gossip.lease.
+// roomWait is the longest Retry-After for tokens that are held for the estimates in other quotas.
+// It is the default gossip.lease.
 const roomWait = 3 * time.Second
 
-// heldRoom returns the tokens of a quota's current and previous window that are held for estimates which no longer fit into earlier quotas. The
-// verdicts in paid belong to the same decision, and are paid first.
+// heldRoom returns the tokens of a quota's current and previous window that are held for estimates
+// which no longer fit into earlier quotas. The verdicts in paid belong to the same decision, and
+// are paid first.
 func (m *Model) heldRoom(l Limit, keys Keys, paid []Verdict) (current, previous int64) {
 	for _, q := range m.Config.Limits {
 		chain := m.Config.Chain(q)
@@ -50,7 +52,8 @@ func (m *Model) estimatedBefore(id BucketID, reservations []Reservation) (tokens
 	return tokens
 }
 
-// holdRoom lowers a verdict's level to what its quotas have left beside the room that is held in them, and denies a cost above that.
+// holdRoom lowers a verdict's level to what its quotas have left beside the room that is held in
+// them, and denies a cost above that.
 func (m *Model) holdRoom(v Verdict, keys Keys, paid []Verdict) Verdict {
 	quotas := v.Shares
 	if quotas == nil {

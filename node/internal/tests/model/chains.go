@@ -13,7 +13,8 @@ func (c Config) Chain(l Limit) []Limit {
 	return append([]Limit{l}, c.Chain(*c.Limit(l.Then))...)
 }
 
-// split divides a cost among balances in order. Whatever the balances cannot cover is added to the last share.
+// split divides a cost among balances in order. Whatever the balances cannot cover is added to the
+// last share.
 func split(cost int64, balances []int64) []int64 {
 	shares := make([]int64, len(balances))
 	for i, balance := range balances {
@@ -29,7 +30,8 @@ func (m *Model) balance(b *Bucket) int64 {
 	return max(0, m.SizeOf(b).Capacity+m.ToppedUp(b)-b.Used/Token)
 }
 
-// splitsByConfirmed reports whether estimates are ignored when the usage of a chain is split. That needs the usage of ended windows.
+// splitsByConfirmed reports whether estimates are ignored when the usage of a chain is split. That
+// needs the usage of ended windows.
 func splitsByConfirmed(chain []Limit) bool {
 	return len(chain) > 1 && !slices.ContainsFunc(chain, func(l Limit) bool { return l.Window != "lifetime" && !l.KeepsPrevious() })
 }
@@ -87,8 +89,8 @@ func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict 
 	return v
 }
 
-// ByQuota replaces the verdict of each spending chain that allows its request with one verdict per quota. A chain that denies keeps its single
-// verdict, which is attributed to its first quota.
+// ByQuota replaces the verdict of each spending chain that allows its request with one verdict per
+// quota. A chain that denies keeps its single verdict, which is attributed to its first quota.
 func ByQuota(verdicts []Verdict) (all []Verdict) {
 	for _, v := range verdicts {
 		if v.Shares != nil && v.Outcome == Allowed {
@@ -124,7 +126,8 @@ func (m *Model) chargeChain(first Limit, keys Keys, cost int64) {
 	}
 }
 
-// usageByPart returns what each part of a reservation pays at its settlement. See divide for the second result.
+// usageByPart returns what each part of a reservation pays at its settlement. See divide for the
+// second result.
 func (m *Model) usageByPart(res Reservation, used map[string]int64) (usage, before []int64) {
 	for len(usage) < len(res.Parts) {
 		parts := res.Parts[len(usage):]
@@ -138,9 +141,11 @@ func (m *Model) usageByPart(res Reservation, used map[string]int64) (usage, befo
 	return usage, before
 }
 
-// divide splits the usage of a chain's reservation among its quotas, as a charge would. If any share was reset or set aside, the usage first goes to
-// each quota up to its share of the estimate. If a window has ended, the usage up to the whole estimate is split by the balances of that window.
-// before is the part of each quota's usage that counts there, or -1 if its window has not ended.
+// divide splits the usage of a chain's reservation among its quotas, as a charge would. If any
+// share was reset or set aside, the usage first goes to each quota up to its share of the estimate.
+// If a window has ended, the usage up to the whole estimate is split by the balances of that
+// window. before is the part of each quota's usage that counts there, or -1 if its window has not
+// ended.
 func (m *Model) divide(parts []Part, expired bool, used int64) (usage, before []int64) {
 	var chain []Limit
 	if l := m.Config.Limit(parts[0].Bucket.Limit); l != nil {
@@ -190,7 +195,8 @@ func (m *Model) divide(parts []Part, expired bool, used int64) (usage, before []
 	return usage, before
 }
 
-// isInPrevious reports whether a part was reserved in the window before the current one, and that window is kept.
+// isInPrevious reports whether a part was reserved in the window before the current one, and that
+// window is kept.
 func (m *Model) isInPrevious(p Part) bool {
 	l := m.Config.Limit(p.Bucket.Limit)
 	wasReset := p.cleared && p.Estimate > 0
@@ -200,7 +206,8 @@ func (m *Model) isInPrevious(p Part) bool {
 	return m.WindowEnded(p) && l.shows(p.counted, m.Now)
 }
 
-// previousBalance returns what confirmed usage has left of the previous window of a part that is being settled.
+// previousBalance returns what confirmed usage has left of the previous window of a part that is
+// being settled.
 func (m *Model) previousBalance(p Part, expired bool) int64 {
 	b := m.bucketOf(p)
 	balance := m.SizeOf(b).Capacity + m.ToppedUpBefore(b) - b.Previous/Token
@@ -208,8 +215,9 @@ func (m *Model) previousBalance(p Part, expired bool) int64 {
 	return max(0, balance)
 }
 
-// restByPart returns the estimates that a renewal keeps. Usage is subtracted from the shares of a chain in order. A share that is no longer held is
-// reserved again, and whatever does not fit in its quota moves to later quotas.
+// restByPart returns the estimates that a renewal keeps. Usage is subtracted from the shares of a
+// chain in order. A share that is no longer held is reserved again, and whatever does not fit in
+// its quota moves to later quotas.
 func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 	rest := make([]int64, len(res.Parts))
 	for i := 0; i < len(res.Parts); i += 1 + res.Parts[i].followers {
@@ -229,8 +237,8 @@ func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 	return rest
 }
 
-// waitForChain is waitForTokens for a chain. As for one quota, it is the earlier of two times: when new windows and the ends of overrides make
-// the cost fit, and when expiring reservations do.
+// waitForChain is waitForTokens for a chain. As for one quota, it is the earlier of two times: when
+// new windows and the ends of overrides make the cost fit, and when expiring reservations do.
 func (m *Model) waitForChain(v Verdict) (least, most time.Duration) {
 	fits := m.untilChainFits(v)
 	least = min(fits, m.untilChainRefunded(v, func(r Reservation) time.Time { return r.ExpiresFrom }))

@@ -27,7 +27,8 @@ type Condition struct {
 	HeaderExpressions              map[string]string
 }
 
-// AppliesTo reports whether the limit takes part in a request. An attribute that was not supplied never lets a request skip it.
+// AppliesTo reports whether the limit takes part in a request. An attribute that was not supplied
+// never lets a request skip it.
 func (l Limit) AppliesTo(a *Attributes) bool {
 	if a == nil {
 		return true

@@ -19,7 +19,8 @@ const (
 	Inherited = -1                // in an override: the capacity of the plan or the limit
 )
 
-// Size is a capacity and a refill rate. In a plan or an override, a rate of 0 means that the rate is inherited.
+// Size is a capacity and a refill rate. In a plan or an override, a rate of 0 means that the rate
+// is inherited.
 type Size struct {
 	Capacity int64 // tokens
 	Rate     Rate  // 0 for quotas and concurrency limits
@@ -28,8 +29,8 @@ type Size struct {
 // Rate is a number of tokens per week, a unit in which 1/m, 5/15m and 3/7m are all whole numbers.
 type Rate int64
 
-// ticks is how early or late a refill may be. It covers one tick of the refill clock, the two ticks by which nodes may refill early, and the delay
-// until a new rate reaches all nodes.
+// ticks is how early or late a refill may be. It covers one tick of the refill clock, the two ticks
+// by which nodes may refill early, and the delay until a new rate reaches all nodes.
 const ticks = 250 * time.Millisecond
 
 const week = 7 * 24 * time.Hour
@@ -42,8 +43,8 @@ func (r Rate) Over(d time.Duration) int64 {
 	return int64(r) * d.Milliseconds() / (week.Milliseconds() / Token)
 }
 
-// Tolerance returns how far real nodes may differ from the model on a partly refilled bucket: see RefillTicks. It includes a rounding error, because
-// nodes count in thousandths of a token.
+// Tolerance returns how far real nodes may differ from the model on a partly refilled bucket: see
+// RefillTicks. It includes a rounding error, because nodes count in thousandths of a token.
 func (r Rate) Tolerance() int64 {
 	if r == 0 {
 		return 0

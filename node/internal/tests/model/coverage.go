@@ -1,6 +1,7 @@
 package model
 
-// Feature is a situation that the generated tests must reach often enough for their comparison of the model with real nodes to cover it.
+// Feature is a situation that the generated tests must reach often enough for their comparison of
+// the model with real nodes to cover it.
 type Feature string
 
 // The features.
@@ -63,7 +64,8 @@ const (
 	BanRemoved            Feature = "an edit removes count_when from a limit with usage"
 )
 
-// Tally counts the situations and limitations that one generated test has reached. Copies of a Model share it.
+// Tally counts the situations and limitations that one generated test has reached. Copies of a
+// Model share it.
 type Tally struct {
 	Reached   map[Feature]int
 	Tolerated map[Limitation]int
@@ -78,7 +80,8 @@ func (m *Model) reach(f Feature, reached bool) {
 	}
 }
 
-// tallyEdit records, for test coverage, which situations (see Feature) a reload that is about to happen reaches.
+// tallyEdit records, for test coverage, which situations (see Feature) a reload that is about to
+// happen reaches.
 func (m *Model) tallyEdit(cfg Config) {
 	for _, b := range m.buckets {
 		was := m.Config.Limit(b.Limit)

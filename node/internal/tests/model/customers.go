@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Customer is a key's name and a value for it, as a caller sends it. The value of AddressKey may also be a network.
+// Customer is a key's name and a value for it, as a caller sends it. The value of AddressKey may
+// also be a network.
 type Customer struct{ Name, Value string }
 
 // String returns the normalized form, as in org=acme.
@@ -78,7 +79,8 @@ func (m *Model) Clear(c Customer) {
 	m.resize(func() { delete(m.accounts, c.String()) })
 }
 
-// Erase discards a customer's account, and its grants, usage, lockouts and reservations in all limits that count by its key.
+// Erase discards a customer's account, and its grants, usage, lockouts and reservations in all
+// limits that count by its key.
 func (m *Model) Erase(c Customer) {
 	m.erased = append(slices.Clip(m.erased), c)
 	delete(m.accounts, c.String())
@@ -109,8 +111,9 @@ func (m *Model) belongsTo(b *Bucket, c Customer) bool {
 	return slices.ContainsFunc(m.customersOf(b), func(part Customer) bool { return part.String() == c.String() })
 }
 
-// resize calls the function change, which may alter the sizes of buckets, and adapts the buckets. A lower capacity creates no new debt on a limit
-// that refills or whose window carries debts over. Other quotas keep their usage.
+// resize calls the function change, which may alter the sizes of buckets, and adapts the buckets. A
+// lower capacity creates no new debt on a limit that refills or whose window carries debts over.
+// Other quotas keep their usage.
 func (m *Model) resize(change func()) {
 	before, config := map[*Bucket]Size{}, m.Config
 	for _, b := range m.buckets {
@@ -138,8 +141,9 @@ func (m *Model) resize(change func()) {
 	}
 }
 
-// MayHaveResizedApart records that a customer was changed during a partition. Each side has refilled and forgiven usage by the capacity and rate that
-// it knew, so the real usage may be lower than the model's. The parameter before is a copy of the model from before the partition.
+// MayHaveResizedApart records that a customer was changed during a partition. Each side has
+// refilled and forgiven usage by the capacity and rate that it knew, so the real usage may be lower
+// than the model's. The parameter before is a copy of the model from before the partition.
 func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	for id, was := range before.buckets {
 		if b := m.buckets[id]; m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 && m.belongsTo(b, c) && m.Tolerates(PartitionedAccount) {
@@ -150,8 +154,9 @@ func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
 	}
 }
 
-// MayHaveMissedRates records that accounts were changed while a node was away. Its peers refill a recent copy from that node at the present rate. The
-// parameter before is a copy of the model from before the change.
+// MayHaveMissedRates records that accounts were changed while a node was away. Its peers refill a
+// recent copy from that node at the present rate. The parameter before is a copy of the model from
+// before the change.
 func (m *Model) MayHaveMissedRates(before *Model) {
 	const recent = 600 * time.Millisecond // the default of gossip.max_extrapolation
 	for id, was := range before.buckets {
@@ -173,12 +178,14 @@ func (m *Model) customersOf(b *Bucket) (customers []Customer) {
 	return customers
 }
 
-// isBlocked reports whether any part of a bucket's key is a blocked customer, or an address in a blocked network.
+// isBlocked reports whether any part of a bucket's key is a blocked customer, or an address in a
+// blocked network.
 func (m *Model) isBlocked(b *Bucket) bool {
 	return slices.ContainsFunc(m.customersOf(b), func(c Customer) bool { return m.Account(c).Blocked || m.InBlockedNetwork(c) })
 }
 
-// InBlockedNetwork reports whether a customer is an address or a network within a larger network that is blocked.
+// InBlockedNetwork reports whether a customer is an address or a network within a larger network
+// that is blocked.
 func (m *Model) InBlockedNetwork(c Customer) bool {
 	for name, a := range m.accounts {
 		if network, ok := strings.CutPrefix(name, AddressKey+"="); ok && c.Name == AddressKey && a.Blocked {
@@ -191,7 +198,8 @@ func (m *Model) InBlockedNetwork(c Customer) bool {
 	return false
 }
 
-// BlockEndsWithin reports whether a block may expire during the next d, or may not quite have expired yet.
+// BlockEndsWithin reports whether a block may expire during the next d, or may not quite have
+// expired yet.
 func (m *Model) BlockEndsWithin(d time.Duration) bool {
 	for _, a := range m.accounts {
 		if !a.BlockEnds.IsZero() && a.BlockEnds.Sub(m.Now) < d+lockTolerance {
@@ -217,8 +225,9 @@ func (m *Model) hasAccount(b *Bucket) bool {
 	})
 }
 
-// SizeOf returns the size that applies to a bucket unless the caller specifies one. The last part of the key that has an override,
-// or a plan that mentions the limit, decides. What an override leaves out comes from the plan that would apply without it.
+// SizeOf returns the size that applies to a bucket unless the caller specifies one. The last part
+// of the key that has an override, or a plan that mentions the limit, decides. What an override
+// leaves out comes from the plan that would apply without it.
 func (m *Model) SizeOf(b *Bucket) Size {
 	l := m.Config.Limit(b.Limit)
 	size, override := Size{l.Capacity, cmp.Or(b.Rate, l.Rate)}, NoOverride

@@ -63,7 +63,8 @@ type Verdict struct {
 
 	AfterUnsure bool // Level assumes that an earlier, unsure take from this bucket has passed
 
-	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp and Level are then sums.
+	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp
+	// and Level are then sums.
 	Shares []Verdict
 
 	stored   Bucket // like Bucket, but with the Used and Margin of a sliding window's token bucket
@@ -83,7 +84,8 @@ func (v Verdict) Effective() int64 { return v.Capacity + v.ToppedUp }
 // takes reports whether the cost is taken if the request is allowed.
 func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
 
-// counts reports whether the usage of an allowed request is added to its bucket. A shadow quota also counts requests that it would have denied.
+// counts reports whether the usage of an allowed request is added to its bucket. A shadow quota
+// also counts requests that it would have denied.
 func (v Verdict) counts() bool {
 	return !v.Exempt && !v.Limit.InFlight && (v.Outcome == Allowed || !v.Limit.UsesRefillClock())
 }
@@ -96,8 +98,8 @@ type Decision struct {
 	keyed bool
 }
 
-// Judge decides on requests that pass or fail together, and that a real node has just served. It does not take tokens or count the decision; Apply
-// does.
+// Judge decides on requests that pass or fail together, and that a real node has just served. It
+// does not take tokens or count the decision; Apply does.
 func (m *Model) Judge(requests ...Request) Decision {
 	requests = slices.Clone(requests)
 	for i := range requests {
@@ -106,7 +108,8 @@ func (m *Model) Judge(requests ...Request) Decision {
 	return m.Predict(requests...)
 }
 
-// Predict is Judge for requests that were not sent. Like the API that shows a bucket's state, it ignores overflow buckets.
+// Predict is Judge for requests that were not sent. Like the API that shows a bucket's state, it
+// ignores overflow buckets.
 func (m *Model) Predict(requests ...Request) (d Decision) {
 	chains := map[int]Request{} // the requests of spending chains, by index in d.Verdicts
 	var earlier []Verdict
@@ -178,7 +181,8 @@ func (r Request) lacksKey(l Limit) bool {
 	return !l.hasKeys(r.Keys) || slices.Contains(l.Key, r.Repeated)
 }
 
-// judge returns one limit's verdict on a request. The parameter earlier holds the verdicts so far, which may be about the same bucket.
+// judge returns one limit's verdict on a request. The parameter earlier holds the verdicts so far,
+// which may be about the same bucket.
 func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
@@ -232,7 +236,8 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	return v
 }
 
-// callerSize returns the size that a request specifies for a limit, or nil if there is none. ok is false if the size is invalid.
+// callerSize returns the size that a request specifies for a limit, or nil if there is none. ok is
+// false if the size is invalid.
 func callerSize(r Request, l Limit) (size *Size, ok bool) {
 	if !l.Sized || r.Size == nil {
 		return nil, true
@@ -264,15 +269,17 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 	return tokens, true
 }
 
-// Follow changes an allowed decision into a denial if the real node has denied the request, and a verdict that is marked Unsure can explain that.
+// Follow changes an allowed decision into a denial if the real node has denied the request, and a
+// verdict that is marked Unsure can explain that.
 func (d *Decision) Follow(got Outcome) {
 	if d.Outcome == Allowed && got == RateLimited && slices.ContainsFunc(d.Verdicts, Verdict.mayDeny) {
 		d.Outcome = RateLimited
 	}
 }
 
-// mayBeReplay reports whether the leader of strict limits is asked although the cost exceeds the capacity. That happens for a request with an
-// idempotency key, because the capacity may have been lowered since its first attempt.
+// mayBeReplay reports whether the leader of strict limits is asked although the cost exceeds the
+// capacity. That happens for a request with an idempotency key, because the capacity may have been
+// lowered since its first attempt.
 func (d *Decision) mayBeReplay() bool { return d.keyed && d.Outcome == ExceedsCapacity }
 
 func (d *Decision) isStrict() bool {
@@ -379,7 +386,8 @@ func (m *Model) applyLock(d Decision, v Verdict) {
 	if lock == v.Lock {
 		return
 	}
-	// Another verdict of this decision, or another node at the same moment, may have changed the lockout since v was made.
+	// Another verdict of this decision, or another node at the same moment, may have changed the
+	// lockout since v was made.
 	if other := m.LockOf(&v.Bucket); other != v.Lock {
 		lock.AtLeast = latest(lock.AtLeast, other.AtLeast)
 		lock.AtMost = latest(lock.AtMost, other.AtMost)

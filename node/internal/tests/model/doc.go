@@ -1,5 +1,6 @@
-// Package model is a reference rate limiter for tests. It is written from the documentation, imports nothing of the product (the real implementation),
-// and prefers obvious code to fast code. One Model stands for a whole cluster whose nodes have converged.
+// Package model is a reference rate limiter for tests. It is written from the documentation,
+// imports nothing of the product (the real implementation), and prefers obvious code to fast code.
+// One Model stands for a whole cluster whose nodes have converged.
 //
 //	config.go           limits, groups and plans
 //	windows.go          when windows end, and what carries over
@@ -27,8 +28,10 @@
 //	resume.go           how the model becomes exact again after a tolerance
 //	coverage.go         counts of the situations that a history has reached
 //
-// The model is exact, except where a Limitation gives a bucket a Margin or makes it Unknown. A verdict that depends on that is Unsure,
-// and the model follows the product. Blocks, exemptions and costs above the capacity are never unsure.
+// The model is exact, except where a Limitation gives a bucket a Margin or makes it Unknown. A
+// verdict that depends on that is Unsure, and the model follows the product. Blocks, exemptions and
+// costs above the capacity are never unsure.
 //
-// The tests in this directory compare it with real nodes. They run histories, which are generated sequences of operations. Start with model_test.go.
+// The tests in this directory compare it with real nodes. They run histories, which are generated
+// sequences of operations. Start with model_test.go.
 package model

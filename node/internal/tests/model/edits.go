@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// keptAsideFor is how long nodes keep the data that an edit has made unreachable. A revert within that time brings the data back.
+// keptAsideFor is how long nodes keep the data that an edit has made unreachable. A revert within
+// that time brings the data back.
 const keptAsideFor = 30 * 24 * time.Hour
 
-// A location says where a limit keeps a key's usage: in a concurrency count, in a token bucket with a certain on_partition, or in one window of a quota.
-// Two definitions of a limit share their usage if they have the same location.
+// A location says where a limit keeps a key's usage: in a concurrency count, in a token bucket with
+// a certain on_partition, or in one window of a quota. Two definitions of a limit share their usage
+// if they have the same location.
 type location struct {
 	window      int64 // the start of a quota's window: see Limit.windowAt
 	onPartition string
@@ -18,7 +20,8 @@ type location struct {
 	inFlight    bool
 }
 
-// locationAt returns the kind of counter, and for a quota the window, in which the limit counts usage at time t.
+// locationAt returns the kind of counter, and for a quota the window, in which the limit counts
+// usage at time t.
 func (l Limit) locationAt(t time.Time) location {
 	switch {
 	case l.InFlight:
@@ -29,14 +32,14 @@ func (l Limit) locationAt(t time.Time) location {
 	return location{window: l.windowAt(t)}
 }
 
-// shows reports whether usage that was counted in p is visible under the limit: p is where the limit counts now, or is its previous window if it
-// keeps that. l may be nil.
+// shows reports whether usage that was counted in p is visible under the limit: p is where the
+// limit counts now, or is its previous window if it keeps that. l may be nil.
 func (l *Limit) shows(p location, now time.Time) bool {
 	return l != nil && (p == l.locationAt(now) || l.KeepsPrevious() && p == l.locationAt(l.lastOfPrevious(now)))
 }
 
-// counting holds the settings that determine how a limit counts. An edit of any of them sets the limit's usage aside: requests no longer see it, but
-// it is kept in case the edit is reverted.
+// counting holds the settings that determine how a limit counts. An edit of any of them sets the
+// limit's usage aside: requests no longer see it, but it is kept in case the edit is reverted.
 type counting struct {
 	window, zone string
 	starts       int
@@ -130,8 +133,8 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	}
 }
 
-// MayHaveKeptRates records that a reload may have taken effect at any time up to now, so the old rates may have applied until then. before is a copy
-// of the model from before the reload.
+// MayHaveKeptRates records that a reload may have taken effect at any time up to now, so the old
+// rates may have applied until then. before is a copy of the model from before the reload.
 func (m *Model) MayHaveKeptRates(before *Model) {
 	if !m.Tolerates(Downtime) {
 		return
@@ -152,8 +155,8 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 	}
 }
 
-// catchUp records that the refill clock now follows the clock of strict limits. That clock loses no time in restarts, so the refill clock may jump
-// ahead by up to m.behind.
+// catchUp records that the refill clock now follows the clock of strict limits. That clock loses no
+// time in restarts, so the refill clock may jump ahead by up to m.behind.
 func (m *Model) catchUp() {
 	for _, b := range m.buckets {
 		if l := m.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 {
@@ -166,8 +169,8 @@ func (m *Model) catchUp() {
 	m.behind = 0
 }
 
-// setAside moves all buckets of a limit to m.aside, and its lockouts to m.asideLocks unless they still apply. The parameter next is the limit's new
-// definition, or nil if it was removed.
+// setAside moves all buckets of a limit to m.aside, and its lockouts to m.asideLocks unless they
+// still apply. The parameter next is the limit's new definition, or nil if it was removed.
 func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	m.noteLockOwners(was)
 	for id, b := range m.buckets {
@@ -210,7 +213,8 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	}
 }
 
-// endsBefore reports whether the limit takes over the set-aside usage a in a window that ends earlier than the one in which it was counted.
+// endsBefore reports whether the limit takes over the set-aside usage a in a window that ends
+// earlier than the one in which it was counted.
 func (l *Limit) endsBefore(p location, a aside, now time.Time) bool {
 	if p != l.locationAt(now) {
 		now = l.lastOfPrevious(now)
@@ -218,8 +222,9 @@ func (l *Limit) endsBefore(p location, a aside, now time.Time) bool {
 	return l.windowEnd(now).Before(a.ends)
 }
 
-// bringBack restores usage that an earlier edit has set aside, if the limit's new definition counts in the same counter or window again. If the new
-// window is shorter than the original one, a copy stays aside, in case another edit returns to the longer window.
+// bringBack restores usage that an earlier edit has set aside, if the limit's new definition counts
+// in the same counter or window again. If the new window is shorter than the original one, a copy
+// stays aside, in case another edit returns to the longer window.
 func (m *Model) bringBack(l Limit, editedAt time.Time) {
 	for id, a := range m.aside {
 		if id.Limit != l.Name || !l.shows(id.location, m.Now) {
@@ -262,7 +267,8 @@ func (m *Model) bringBack(l Limit, editedAt time.Time) {
 	}
 }
 
-// receive returns the bucket to which set-aside usage returns. It copies the flags of that usage to the bucket; the caller copies the amount.
+// receive returns the bucket to which set-aside usage returns. It copies the flags of that usage to
+// the bucket; the caller copies the amount.
 func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	b := m.buckets[a.BucketID]
 	if b == nil {
@@ -279,22 +285,24 @@ func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
 	return b
 }
 
-// endsWithItsWindow reports whether set-aside usage is gone by the given time. Its window ends as usual (reference/config-changes.md), and only a
-// top-up, or a quota that reports its previous window, keeps usage after that.
+// endsWithItsWindow reports whether set-aside usage is gone by the given time. Its window ends as
+// usual (reference/config-changes.md), and only a top-up, or a quota that reports its previous
+// window, keeps usage after that.
 func (m *Model) endsWithItsWindow(id asideID, a aside, by time.Time) bool {
 	hasEnded := !a.ends.IsZero() && !by.Before(a.ends)
 	return hasEnded && !a.keepsPrevious && m.granted(id.BucketID, id.location) == 0
 }
 
-// mayHaveLapsed reports whether nodes may have discarded set-aside usage that has no top-up. That is so if it has been aside for more than 30 days
-// under another key setting, or if its own window has ended and l has a longer window with the same start.
+// mayHaveLapsed reports whether nodes may have discarded set-aside usage that has no top-up. That
+// is so if it has been aside for more than 30 days under another key setting, or if its own window
+// has ended and l has a longer window with the same start.
 func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 	ended := !a.ends.IsZero() && !m.Now.Before(a.ends) && l.counting() != a.limit.counting()
 	return (ended || m.Now.Sub(latest(a.since, a.editedAt)) > keptAsideFor) && m.granted(id.BucketID, id.location) == 0
 }
 
-// refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If its size or its clock has changed meanwhile, the
-// model only knows that its usage has not grown.
+// refillReturned refills a bucket for the time that it was set aside. The bucket gains no debt. If
+// its size or its clock has changed meanwhile, the model only knows that its usage has not grown.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l := m.Config.Limit(b.Limit)
 	size := m.SizeOf(b)
@@ -327,8 +335,9 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 	b.Margin = b.Used + r.Tolerance()
 }
 
-// bringLocksBack restores the lockouts that started when the limit had the same kind and window. If the limit takes over the usage of a different
-// definition, the model accepts both that a lockout of that definition returns and that it does not.
+// bringLocksBack restores the lockouts that started when the limit had the same kind and window. If
+// the limit takes over the usage of a different definition, the model accepts both that a lockout
+// of that definition returns and that it does not.
 func (m *Model) bringLocksBack(l Limit, editedAt time.Time) {
 	for id, a := range m.asideLocks {
 		if id.Limit != l.Name ||
@@ -353,8 +362,9 @@ func (m *Model) bringLocksBack(l Limit, editedAt time.Time) {
 	}
 }
 
-// outlast keeps the usage of an ended window in m.aside if the key has a top-up in that window, because an edit to a longer window with the same
-// start would bring back both. The parameter at is a time within the window. Nothing is kept while the limit still reports that window.
+// outlast keeps the usage of an ended window in m.aside if the key has a top-up in that window,
+// because an edit to a longer window with the same start would bring back both. The parameter at is
+// a time within the window. Nothing is kept while the limit still reports that window.
 func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.locationAt(at)}
@@ -371,7 +381,8 @@ func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	m.aside[id] = a
 }
 
-// expireAside drops the usage that has been aside for too long, unless the key has a top-up in that window.
+// expireAside drops the usage that has been aside for too long, unless the key has a top-up in that
+// window.
 func (m *Model) expireAside() {
 	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool {
 		if a.expires.IsZero() {
@@ -381,7 +392,8 @@ func (m *Model) expireAside() {
 	})
 }
 
-// eraseAside discards a customer's usage, grants and reservations that belong to earlier definitions of limits.
+// eraseAside discards a customer's usage, grants and reservations that belong to earlier
+// definitions of limits.
 func (m *Model) eraseAside(c Customer) {
 	for id, a := range m.aside {
 		if m.erases(c, &a.Bucket, a.limit) {
@@ -401,7 +413,8 @@ func (m *Model) eraseAside(c Customer) {
 	}
 }
 
-// HasRekeyedPart reports whether a customer has an open reservation on a limit whose key setting has changed since it was made.
+// HasRekeyedPart reports whether a customer has an open reservation on a limit whose key setting
+// has changed since it was made.
 func (m *Model) HasRekeyedPart(c Customer) bool {
 	return slices.ContainsFunc(m.Reservations, func(res Reservation) bool {
 		return slices.ContainsFunc(res.Parts, func(p Part) bool {
@@ -411,13 +424,15 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 	})
 }
 
-// deferred is a charge or a refund for a reservation whose limit was removed from the config. It is applied if the limit returns in time.
+// deferred is a charge or a refund for a reservation whose limit was removed from the config. It is
+// applied if the limit returns in time.
 type deferred struct {
 	Part
 	tokens int64
 }
 
-// expireDeferred ends the wait for a missing limit a minute before the reservation is forgotten, and changes the usage that is set aside instead.
+// expireDeferred ends the wait for a missing limit a minute before the reservation is forgotten,
+// and changes the usage that is set aside instead.
 func (m *Model) expireDeferred() {
 	all := m.deferred
 	m.deferred = nil
@@ -445,7 +460,8 @@ func (m *Model) applyDeferred(l Limit) {
 	}
 }
 
-// Started records that nodes have started, and are ready now. A charge that has waited for its quota counts in the window of that moment.
+// Started records that nodes have started, and are ready now. A charge that has waited for its
+// quota counts in the window of that moment.
 func (m *Model) Started(now time.Time) {
 	m.startedAt = now
 	if len(m.due) > 0 {
@@ -473,8 +489,8 @@ func (m *Model) pay(d deferred) {
 	}
 }
 
-// bucketOf returns the bucket that settling p, one limit's share of a reservation, would change under the present config. It returns nil if the limit
-// no longer has a bucket for p's key.
+// bucketOf returns the bucket that settling p, one limit's share of a reservation, would change
+// under the present config. It returns nil if the limit no longer has a bucket for p's key.
 func (m *Model) bucketOf(p Part) *Bucket {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil || l.InFlight != p.Limit.InFlight || l.Sized != p.Limit.Sized {
@@ -488,11 +504,13 @@ func (m *Model) bucketOf(p Part) *Bucket {
 	return m.buckets[p.Bucket]
 }
 
-// LacksBucket reports whether the present config has no bucket for a part of a reservation: its limit is missing, or has another kind or key.
+// LacksBucket reports whether the present config has no bucket for a part of a reservation: its
+// limit is missing, or has another kind or key.
 func (m *Model) LacksBucket(p Part) bool { return m.bucketOf(p) == nil }
 
-// adjustWithoutBucket is adjustPart for a part that lacks a bucket. It changes the set-aside usage of the window that contains the given time. If the limit
-// is missing, the change is deferred until the limit returns.
+// adjustWithoutBucket is adjustPart for a part that lacks a bucket. It changes the set-aside usage
+// of the window that contains the given time. If the limit is missing, the change is deferred until
+// the limit returns.
 func (m *Model) adjustWithoutBucket(p Part, tokens int64, at time.Time) {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil {

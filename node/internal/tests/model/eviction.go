@@ -1,8 +1,9 @@
 package model
 
-// At max_buckets, a node may evict a bucket with at most one token used, and serves a key without a bucket from an overflow bucket.
-// Which keys that affects depends on a random hash. So the model calls Model.Holds to learn which of the permitted choices the node has made, and computes
-// all amounts itself. The generated tests use so few keys that each has an overflow bucket to itself.
+// At max_buckets, a node may evict a bucket with at most one token used, and serves a key without a
+// bucket from an overflow bucket. Which keys that affects depends on a random hash. So the model
+// calls Model.Holds to learn which of the permitted choices the node has made, and computes all
+// amounts itself. The generated tests use so few keys that each has an overflow bucket to itself.
 
 // Crowded reports whether a limit has ever had requests for more keys than max_buckets.
 func (m *Model) Crowded(l Limit) bool {
@@ -59,8 +60,8 @@ func (m *Model) servedBy(b *Bucket) *Bucket {
 	return b
 }
 
-// chargeRest charges the estimate that a renewal reserves again, and returns the updated part. If the charge goes to the overflow bucket, the part's
-// estimate is reduced to what fits there.
+// chargeRest charges the estimate that a renewal reserves again, and returns the updated part. If
+// the charge goes to the overflow bucket, the part's estimate is reduced to what fits there.
 func (m *Model) chargeRest(p Part) Part {
 	b := m.bucketOf(p)
 	if p.taken && p.Estimate > 0 && b != nil && !m.Config.Limit(b.Limit).exempts(b.Keys) {
@@ -73,8 +74,9 @@ func (m *Model) chargeRest(p Part) Part {
 	return p
 }
 
-// FollowEvictions updates the used buckets that a node was permitted to evict. With one node, the model clears those that the node no longer
-// holds. In a larger cluster, it cannot tell which are gone, so their usage becomes unknown.
+// FollowEvictions updates the used buckets that a node was permitted to evict. With one node, the
+// model clears those that the node no longer holds. In a larger cluster, it cannot tell which are
+// gone, so their usage becomes unknown.
 func (m *Model) FollowEvictions() {
 	isSingleNode := m.Holds != nil
 	for _, b := range m.buckets {
@@ -94,8 +96,8 @@ func (m *Model) FollowEvictions() {
 	}
 }
 
-// MayHaveEvicted records that the takes of one request have evicted buckets. Model.Holds only shows the state after the request, so the model cannot know
-// which buckets each take found.
+// MayHaveEvicted records that the takes of one request have evicted buckets. Model.Holds only shows
+// the state after the request, so the model cannot know which buckets each take found.
 func (m *Model) MayHaveEvicted(requests []Request) {
 	for _, v := range m.Predict(requests...).Verdicts {
 		m.buckets[v.Bucket.BucketID].requested = true
@@ -108,7 +110,8 @@ func (m *Model) MayHaveEvicted(requests []Request) {
 	}
 }
 
-// MayUndoEvictions records that a node has read a snapshot or a backup, which may bring back the usage of an evicted bucket.
+// MayUndoEvictions records that a node has read a snapshot or a backup, which may bring back the
+// usage of an evicted bucket.
 func (m *Model) MayUndoEvictions() {
 	for _, b := range m.buckets {
 		if b.evicted {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// overrideEndsAfter returns the expiries of an account after a change. A new override replaces the old one's expiry.
+// overrideEndsAfter returns the expiries of an account after a change. A new override replaces the
+// old one's expiry.
 func (m *Model) overrideEndsAfter(a Account, change Change) map[string]time.Time {
 	ends := map[string]time.Time{}
 	maps.Copy(ends, a.OverrideEnds)
@@ -31,7 +32,8 @@ func (m *Model) nextOverrideEnd() (next time.Time) {
 	return next
 }
 
-// OverrideEndsWithin reports whether an override may expire during the next d, or may not quite have expired yet.
+// OverrideEndsWithin reports whether an override may expire during the next d, or may not quite
+// have expired yet.
 func (m *Model) OverrideEndsWithin(d time.Duration) bool {
 	next := m.nextOverrideEnd()
 	return m.Now.Before(m.unsettledUntil) || !next.IsZero() && next.Sub(m.Now) < d+lockTolerance
@@ -45,7 +47,8 @@ func (m *Model) overrideEndsWithin(b *Bucket, d time.Duration) bool {
 	})
 }
 
-// hasTwoExpiringOverrides reports whether several parts of a verdict's key have a temporary override for one limit of its chain.
+// hasTwoExpiringOverrides reports whether several parts of a verdict's key have a temporary
+// override for one limit of its chain.
 func (m *Model) hasTwoExpiringOverrides(v Verdict) bool {
 	return slices.ContainsFunc(m.Config.Chain(v.Limit), func(l Limit) bool {
 		isPermanent := func(c Customer) bool { return m.Account(c).OverrideEnds[l.Name].IsZero() }
@@ -53,7 +56,8 @@ func (m *Model) hasTwoExpiringOverrides(v Verdict) bool {
 	})
 }
 
-// withNextOverridesPermanent returns a copy of the model without the expiry of the overrides that outlast the one that applies to a verdict now.
+// withNextOverridesPermanent returns a copy of the model without the expiry of the overrides that
+// outlast the one that applies to a verdict now.
 func (m *Model) withNextOverridesPermanent(v Verdict) *Model {
 	c := m.Clone()
 	for _, l := range m.Config.Chain(v.Limit) {

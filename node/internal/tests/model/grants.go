@@ -44,8 +44,8 @@ func (m *Model) Grants() []GrantID {
 	})
 }
 
-// TopUp records a grant that a node has accepted. An id counts once. If both sides of a partition have accepted it, the larger
-// amount wins.
+// TopUp records a grant that a node has accepted. An id counts once. If both sides of a partition
+// have accepted it, the larger amount wins.
 func (m *Model) TopUp(id GrantID, tokens int64) {
 	g, ok := m.grants[id]
 	if !ok {

@@ -11,8 +11,8 @@ func (m *Model) RememberTake(key string, d Decision) {
 	m.takes = append(m.takes, take)
 }
 
-// Refund returns the tokens of a remembered take to their limits and windows. A second refund does nothing. It skips the parts that a reset without an
-// idempotency key has cleared.
+// Refund returns the tokens of a remembered take to their limits and windows. A second refund does
+// nothing. It skips the parts that a reset without an idempotency key has cleared.
 func (m *Model) Refund(key string) {
 	i := slices.IndexFunc(m.takes, func(take Reservation) bool { return take.ID == key })
 	if i < 0 {
@@ -39,8 +39,8 @@ func (m *Model) Refund(key string) {
 	m.takes = slices.Delete(m.takes, i, i+1)
 }
 
-// ResetWithKey is Reset with a new idempotency key. For quotas, it credits only the confirmed usage and keeps open estimates. It returns the credited
-// tokens by limit.
+// ResetWithKey is Reset with a new idempotency key. For quotas, it credits only the confirmed usage
+// and keeps open estimates. It returns the credited tokens by limit.
 func (m *Model) ResetWithKey(r Request) (cleared map[string]int64) {
 	cleared = map[string]int64{}
 	for _, l := range m.resetBy(r) {

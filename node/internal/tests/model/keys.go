@@ -91,8 +91,9 @@ func (l Limit) isKeyOf(key string, c Customer) bool {
 	return i >= 0 && len(parts) == len(l.Key) && parts[i] == normalize(c.Name, c.Value)
 }
 
-// keysFor returns request keys that lead to a bucket under the limit's current key setting. The bucket was filled under an earlier key setting, by a
-// request whose keys are in the parameter known. ok is false if no request can reach the bucket.
+// keysFor returns request keys that lead to a bucket under the limit's current key setting. The
+// bucket was filled under an earlier key setting, by a request whose keys are in the parameter
+// known. ok is false if no request can reach the bucket.
 func (l Limit) keysFor(key string, known Keys) (keys Keys, ok bool) {
 	keys, parts := maps.Clone(known), strings.Split(key, "|")
 	for i, name := range l.Key {

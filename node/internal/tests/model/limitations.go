@@ -41,9 +41,9 @@ const (
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
 )
 
-// Citations has the ID under which the documents describe each limitation. It is in the manual's caveats.md or
-// reference/http-*.md, or under "Limits" in a DESIGN.md. An ID with L is inherent. One with D is a defect:
-// fixing it removes the tolerance.
+// Citations has the ID under which the documents describe each limitation. It is in the manual's
+// caveats.md or reference/http-*.md, or under "Limits" in a DESIGN.md. An ID with L is inherent.
+// One with D is a defect: fixing it removes the tolerance.
 var Citations = map[Limitation]string{
 	RefillTicks:        "L5",
 	WholeSeconds:       "L6",
@@ -77,7 +77,8 @@ var Citations = map[Limitation]string{
 	NextOverride:      "D67",
 }
 
-// Tolerates reports whether the model accepts the deviation that a limitation describes, which it does unless m.Without lists it. It also counts each use.
+// Tolerates reports whether the model accepts the deviation that a limitation describes, which it
+// does unless m.Without lists it. It also counts each use.
 func (m *Model) Tolerates(l Limitation) bool {
 	if _, cited := Citations[l]; !cited {
 		panic("no citation for the tolerance " + l)
@@ -94,5 +95,6 @@ func (m *Model) Slack(l Limitation, d time.Duration) time.Duration {
 	return d
 }
 
-// Forget marks a bucket's usage as unpredictable because of a limitation, until Resume sets it from what the real nodes report.
+// Forget marks a bucket's usage as unpredictable because of a limitation, until Resume sets it from
+// what the real nodes report.
 func (m *Model) Forget(b *Bucket, why Limitation) { b.Unknown = b.Unknown || m.Tolerates(why) }

@@ -5,21 +5,24 @@ import (
 	"time"
 )
 
-// lockTolerance is how far the end of a lockout or a block may differ from the model's, as it is stored in whole seconds and read from a ticking clock.
+// lockTolerance is how far the end of a lockout or a block may differ from the model's, as it is
+// stored in whole seconds and read from a ticking clock.
 const lockTolerance = 1300 * time.Millisecond
 
 // Lock is the lockout of a key. It certainly lasts until AtLeast, and has certainly ended at AtMost.
 type Lock struct {
 	AtLeast, AtMost time.Time
 
-	// RetryFrom and RetryBy bound the latest time at which a client was told to retry. While Waiting is set, no lockout starts before that time.
+	// RetryFrom and RetryBy bound the latest time at which a client was told to retry. While
+	// Waiting is set, no lockout starts before that time.
 	RetryFrom, RetryBy time.Time
 	Waiting            bool // no request has been allowed since the last denial
 
 	Steps Steps
 }
 
-// Reset clears a key's usage, estimates and lockout, for all rates that callers have used. Grants and running calls stay.
+// Reset clears a key's usage, estimates and lockout, for all rates that callers have used. Grants
+// and running calls stay.
 func (m *Model) Reset(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
@@ -44,7 +47,8 @@ func (m *Model) Reset(r Request) {
 	}
 }
 
-// keepsPurchase reports whether the reset of a group leaves a quota's usage alone. It does so for a lifetime quota whose only tokens are top-ups.
+// keepsPurchase reports whether the reset of a group leaves a quota's usage alone. It does so for a
+// lifetime quota whose only tokens are top-ups.
 func (m *Model) keepsPurchase(r Request, l Limit) bool {
 	b := m.Lookup(l, r.Keys)
 	hasAllowance := m.SizeOf(b).Capacity != 0 && m.SizeOf(b).Capacity != Unlimited
@@ -64,18 +68,21 @@ func (m *Model) EndLockout(r Request) {
 	}
 }
 
-// resetBy returns the limits that a reset applies to. A limit with a global key is only reset if the request names it directly.
+// resetBy returns the limits that a reset applies to. A limit with a global key is only reset if
+// the request names it directly.
 func (m *Model) resetBy(r Request) []Limit {
 	return slices.DeleteFunc(m.Config.Resolve(r.Target), func(l Limit) bool { return l.InFlight || len(l.Key) == 0 && l.Name != r.Target })
 }
 
-// anyRate returns the id without its rate and overflow flag. If callers size the limit, a key has one bucket per rate, and those share one lockout.
+// anyRate returns the id without its rate and overflow flag. If callers size the limit, a key has
+// one bucket per rate, and those share one lockout.
 func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id.Key} }
 
 // LockOf returns the lockout of a bucket's key.
 func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 
-// IsVague reports whether the earliest and the latest end of a lockout differ by more than the precision of its clock.
+// IsVague reports whether the earliest and the latest end of a lockout differ by more than the
+// precision of its clock.
 func (l Lock) IsVague(now time.Time) bool {
 	return l.AtMost.Sub(latest(now, l.AtLeast)) > 2*lockTolerance
 }
@@ -87,8 +94,8 @@ func (l Lock) mayEndSooner(d time.Duration) Lock {
 	return l
 }
 
-// NarrowLock narrows the bounds on the end of a lockout to the shortest and longest remaining lockout that any node reports. The caller has checked
-// that both are within the current bounds.
+// NarrowLock narrows the bounds on the end of a lockout to the shortest and longest remaining
+// lockout that any node reports. The caller has checked that both are within the current bounds.
 func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.AtMost = m.Now.Add(least-lockTolerance), m.Now.Add(most+lockTolerance)
@@ -111,7 +118,8 @@ func (m *Model) MayLoseLock(b *Bucket, why Limitation) {
 	m.locks[b.anyRate()] = lock
 }
 
-// MayStillWait records that several nodes have decided at the same moment, so it is unknown whether an allowed request or a denial came last.
+// MayStillWait records that several nodes have decided at the same moment, so it is unknown whether
+// an allowed request or a denial came last.
 func (m *Model) MayStillWait() {
 	if !m.Tolerates(Burst) {
 		return
@@ -122,7 +130,8 @@ func (m *Model) MayStillWait() {
 	}
 }
 
-// PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
+// PauseClock records that the refill clock may have stood still for up to d. Lockouts then last
+// that much longer.
 func (m *Model) PauseClock(d time.Duration) {
 	for id, lock := range m.locks {
 		if m.Now.Before(lock.AtMost) {
@@ -138,7 +147,8 @@ func (m *Model) PauseClock(d time.Duration) {
 	}
 }
 
-// locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups denies everything, and starts no lockout.
+// locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups denies
+// everything, and starts no lockout.
 func (v Verdict) locks() bool { return v.obeysLock() && v.Effective() > 0 }
 
 // obeysLock reports whether a running lockout applies.
@@ -147,7 +157,8 @@ func (v Verdict) obeysLock() bool {
 	return v.Limit.Lockout > 0 && enforced && v.Capacity != Unlimited
 }
 
-// LockAfter returns the lockout of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
+// LockAfter returns the lockout of a verdict's bucket after the decision. Only a request that is
+// denied as rate_limited starts one.
 func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
 	denied := d.deniedBy(v)
@@ -170,8 +181,8 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	}
 	least, most := lock.Steps.At(m.Now)
 	end, retries := m.Now.Add(v.Limit.lockoutAfter(most)), m.Now.Before(lock.RetryBy)
-	// No lockout starts before the retry time that the last denial announced, unless a request was allowed since. A lockout may also end with the
-	// limit's window.
+	// No lockout starts before the retry time that the last denial announced, unless a request was
+	// allowed since. A lockout may also end with the limit's window.
 	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))
 	// max_buckets also bounds the number of lockouts.
 	canLock := denied && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom))
@@ -203,7 +214,8 @@ func (m *Model) noteRetry(verdicts []Verdict, wait Wait) {
 	}
 }
 
-// deniedBy reports whether a denial is certainly due to v, because v surely denies or no other verdict can deny.
+// deniedBy reports whether a denial is certainly due to v, because v surely denies or no other
+// verdict can deny.
 func (d *Decision) deniedBy(v Verdict) bool {
 	suspects := 0
 	for _, other := range d.Verdicts {

@@ -5,8 +5,8 @@ import "time"
 // stepMemory is how long the lockouts of a key are counted after the last one has ended.
 const stepMemory = 24 * time.Hour
 
-// Steps bounds the number of a key's earlier lockouts. The number is at least Least until the time From, and at most Most until the time By, after
-// which it is 0.
+// Steps bounds the number of a key's earlier lockouts. The number is at least Least until the time
+// From, and at most Most until the time By, after which it is 0.
 type Steps struct {
 	Least, Most int
 	From, By    time.Time
@@ -23,7 +23,8 @@ func (s Steps) At(now time.Time) (least, most int) {
 	return least, most
 }
 
-// join returns the count of lockouts for a key that two nodes have locked out at the same moment. The two counts are not added.
+// join returns the count of lockouts for a key that two nodes have locked out at the same moment.
+// The two counts are not added.
 func (s Steps) join(o Steps, now time.Time) Steps {
 	least, most := s.At(now)
 	otherLeast, otherMost := o.At(now)
@@ -41,8 +42,9 @@ func (l Limit) lockoutAfter(steps int) time.Duration {
 
 func (l Limit) longestLockout() time.Duration { return l.lockoutAfter(len(l.LockoutMore)) }
 
-// stepsAfter returns the key's count of lockouts after a denial that may have started one, or certainly has if the parameter sure is true. Lockouts
-// are only counted if the limit has a list of lockout durations.
+// stepsAfter returns the key's count of lockouts after a denial that may have started one, or
+// certainly has if the parameter sure is true. Lockouts are only counted if the limit has a list of
+// lockout durations.
 func (m *Model) stepsAfter(v Verdict, sure bool) Steps {
 	s := v.Lock.Steps
 	if len(v.Limit.LockoutMore) == 0 {

@@ -18,8 +18,8 @@ type Model struct {
 	Tally        Tally
 	Without      []Limitation // tolerances that are turned off
 
-	// Holds reports whether the node of a single-node cluster has a bucket in memory. It is nil for larger clusters, where each node evicts on its
-	// own.
+	// Holds reports whether the node of a single-node cluster has a bucket in memory. It is nil for
+	// larger clusters, where each node evicts on its own.
 	Holds func(*Bucket) bool
 
 	buckets  map[BucketID]*Bucket
@@ -124,7 +124,8 @@ func (m *Model) Bucket(id BucketID) *Bucket { return m.buckets[id] }
 // Lookup returns the bucket of a limit that is not sized by callers.
 func (m *Model) Lookup(l Limit, keys Keys) *Bucket { return m.getOrCreate(l, keys, nil) }
 
-// getOrCreate returns the bucket that a request uses. size is the size that the caller has sent, or nil.
+// getOrCreate returns the bucket that a request uses. size is the size that the caller has sent, or
+// nil.
 func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
 	id := BucketID{Limit: l.Name, Key: l.bucketKey(keys)}
 	if l.Sized {
@@ -136,7 +137,8 @@ func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
 	return m.buckets[id]
 }
 
-// Used returns a bucket's usage in units of Token. For a concurrency limit that is the number of running calls.
+// Used returns a bucket's usage in units of Token. For a concurrency limit that is the number of
+// running calls.
 func (m *Model) Used(b *Bucket) int64 {
 	if m.Config.Limit(b.Limit).InFlight {
 		return m.Reserved(b) * Token
@@ -178,7 +180,8 @@ func (m *Model) advance(now time.Time) {
 	m.expireAside()
 }
 
-// hasShadowDebt reports whether a shadow limit that refills is in debt at the given usage. Only simultaneous requests to several nodes can cause that.
+// hasShadowDebt reports whether a shadow limit that refills is in debt at the given usage. Only
+// simultaneous requests to several nodes can cause that.
 func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 	l := m.Config.Limit(b.Limit)
 	return l.Shadow && l.UsesRefillClock() && used > m.SizeOf(b).Capacity*Token
@@ -204,8 +207,9 @@ func (m *Model) refill(b *Bucket, d time.Duration) {
 	}
 }
 
-// StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
-// case the wall clock has changed. The clock also stands still during the last moments of a stop.
+// StopAll records that no node is running. The next start counts the downtime as refill, but
+// withholds up to a second of it in case the wall clock has changed. The clock also stands still
+// during the last moments of a stop.
 func (m *Model) StopAll() {
 	m.MayUndoEvictions()
 	if !m.Tolerates(Downtime) {
@@ -231,8 +235,8 @@ func (m *Model) StopAll() {
 	}
 }
 
-// Crash records that a node was killed. Near max_buckets, a bucket that a credit had emptied may have been evicted. A stored copy is then the
-// only one, and may lack the credit.
+// Crash records that a node was killed. Near max_buckets, a bucket that a credit had emptied may
+// have been evicted. A stored copy is then the only one, and may lack the credit.
 func (m *Model) Crash() {
 	for _, b := range m.buckets {
 		if m.Config.Limit(b.Limit).MaxBuckets == 0 {
@@ -244,8 +248,9 @@ func (m *Model) Crash() {
 	}
 }
 
-// RefillOnOtherSides records that the sides of a partition have considered each other stopped for the duration d. With on_partition: open, each of the
-// two other nodes may have refilled the buckets, and counted down the lockouts, for that long as well.
+// RefillOnOtherSides records that the sides of a partition have considered each other stopped for
+// the duration d. With on_partition: open, each of the two other nodes may have refilled the
+// buckets, and counted down the lockouts, for that long as well.
 func (m *Model) RefillOnOtherSides(d time.Duration) {
 	for _, b := range m.buckets {
 		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" && m.Tolerates(OpenPartition) {

@@ -30,7 +30,8 @@ func customerPath(route string, c model.Customer) string {
 	return "/-/" + route + "/" + c.Name + "=" + url.PathEscape(c.Value)
 }
 
-// newChange returns a change of the plan, the block or the overrides, or sometimes of several of them. A few changes are invalid.
+// newChange returns a change of the plan, the block or the overrides, or sometimes of several of
+// them. A few changes are invalid.
 func (w *world) newChange(g *generator, c model.Customer) (change model.Change) {
 	for more := true; more; more = g.percent(25) {
 		switch n := g.IntN(10); {
@@ -163,7 +164,8 @@ func eraseCustomer(w *world, g *generator) {
 	}
 }
 
-// afterWrite checks how many nodes have confirmed an administrative write, and advances the model by the time that the write took.
+// afterWrite checks how many nodes have confirmed an administrative write, and advances the model
+// by the time that the write took.
 func (w *world) afterWrite(nodes int) {
 	if want := w.cluster.reachableFrom(w.node()); nodes != want {
 		w.failf("%d nodes have the write, want %d", nodes, want)

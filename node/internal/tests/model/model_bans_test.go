@@ -137,7 +137,8 @@ func deniersOf(c model.Config, name string) (names []string) {
 	return names
 }
 
-// dropInvalidBans removes count_when where an edit has made it invalid. It also does so beside max_buckets, which the model does not cover for bans.
+// dropInvalidBans removes count_when where an edit has made it invalid. It also does so beside
+// max_buckets, which the model does not cover for bans.
 func dropInvalidBans(c *model.Config) {
 	for i, l := range c.Limits {
 		if !l.IsBan() {
@@ -184,12 +185,14 @@ func hasBan(target string, limits []model.Limit) bool {
 	return takable(target, limits) && slices.ContainsFunc(limits, model.Limit.IsBan)
 }
 
-// onlyBans reports whether the target is a group whose charges and credits are rejected, because they skip all of its limits.
+// onlyBans reports whether the target is a group whose charges and credits are rejected, because
+// they skip all of its limits.
 func onlyBans(target string, limits []model.Limit) bool {
 	return limits[0].Name != target && !slices.ContainsFunc(limits, func(l model.Limit) bool { return !l.IsBan() && !l.InFlight })
 }
 
-// proxiedCall returns a call of a target with a ban, as a proxy describes it. Mostly, it tries to match the condition of one of the bans.
+// proxiedCall returns a call of a target with a ban, as a proxy describes it. Mostly, it tries to
+// match the condition of one of the bans.
 func (w *world) proxiedCall(g *generator) (c call, ok bool) {
 	original, ok := w.callFor(g, hasBan)
 	if !ok {
@@ -246,7 +249,8 @@ func (w *world) chargeByName(c call, tokens int64) {
 	w.betweenOperations()
 }
 
-// chargeDuringLockout starts the lockout of a ban, and credits a token. A charge must not take that token.
+// chargeDuringLockout starts the lockout of a ban, and credits a token. A charge must not take that
+// token.
 func chargeDuringLockout(w *world, g *generator) {
 	c, ok := w.callFor(g, func(target string, limits []model.Limit) bool {
 		return limits[0].Name == target && limits[0].IsBan() && limits[0].Lockout > 0

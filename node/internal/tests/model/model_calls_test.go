@@ -48,7 +48,8 @@ func (g *generator) caller() model.Keys { return g.callers[min(g.IntN(4), g.IntN
 
 func (g *generator) amount() int64 { return pick[int64](g, 0, 1, 1, 1, 2, 2, 2, 3, 3, 4, 6, 9, 15, 25) }
 
-// callFor returns a valid call of a limit or group whose limits satisfy accept. It reports false if there is none.
+// callFor returns a valid call of a limit or group whose limits satisfy accept. It reports false if
+// there is none.
 func (w *world) callFor(g *generator, accept func(target string, limits []model.Limit) bool) (c call, ok bool) {
 	// Choosing from the original names keeps a step's target when the config shrinks.
 	targets := slices.Concat(groupNames, groupNames)
@@ -74,7 +75,8 @@ func takableLimit(target string, limits []model.Limit) bool {
 	return limits[0].Name == target && takable(target, limits)
 }
 
-// newCall draws the same random numbers whatever the limits are, so that shrinking the config changes as little as possible.
+// newCall draws the same random numbers whatever the limits are, so that shrinking the config
+// changes as little as possible.
 func (g *generator) newCall(target string, limits []model.Limit) call {
 	caller, positional, hasCost, hasSize := g.caller(), g.percent(50), g.percent(60), g.percent(70)
 	amounts := map[string]int64{model.Cost: max(1, g.amount())}

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// TestChainsMatchModel plays histories whose config has a spending chain. Most settings are invalid in a chain, so these histories have their own generator.
+// TestChainsMatchModel plays histories whose config has a spending chain. Most settings are invalid
+// in a chain, so these histories have their own generator.
 func TestChainsMatchModel(t *testing.T) {
 	seeds.SkipSlow(t)
 	const onOneNode, onThreeNodes = 30, 4
@@ -103,7 +104,8 @@ func (g *generator) newChainConfig() model.Config {
 	return c
 }
 
-// The exemption of a chain's first quota covers the later ones, also for a blocked address. Random histories rarely combine these.
+// The exemption of a chain's first quota covers the later ones, also for a blocked address. Random
+// histories rarely combine these.
 func TestChargeOfExemptBlockedAddressMatchesModel(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		chargeExemptBlockedAddress(t, strict)

@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// followChoices tells the model which of several permitted results the nodes have. From then on it accepts only that one.
+// followChoices tells the model which of several permitted results the nodes have. From then on it
+// accepts only that one.
 func (w *world) followChoices() {
 	w.model.FollowEvictions()
 	for _, b := range w.model.Vague() {
@@ -36,7 +37,8 @@ func (w *world) followChoices() {
 	}
 }
 
-// agreedUsage returns a bucket's usage in the current and the previous window, if all nodes have the same.
+// agreedUsage returns a bucket's usage in the current and the previous window, if all nodes have
+// the same.
 func (w *world) agreedUsage(b *model.Bucket) (used, previous int64, ok bool) {
 	const perMilli = model.Token / int64(crdt.Token)
 	var all, before []int64
@@ -66,15 +68,16 @@ func (w *world) locate(m *member, b *model.Bucket) (l *limit.Limit, key string) 
 	return l, key
 }
 
-// holds reports whether the current node has a bucket in memory. It is the callback for model.Model.Holds.
+// holds reports whether the current node has a bucket in memory. It is the callback for
+// model.Model.Holds.
 func (w *world) holds(b *model.Bucket) bool {
 	l, key := w.locate(w.node(), b)
 	keys, _ := w.node().Limiter.BucketKeys(l, 0, math.MaxInt)
 	return slices.Contains(keys, key) || !w.isReachable(b)
 }
 
-// watchEvictions tells the model if a request with several takes evicts buckets. Call it before sending the request, and call the returned function
-// after the response.
+// watchEvictions tells the model if a request with several takes evicts buckets. Call it before
+// sending the request, and call the returned function after the response.
 func (w *world) watchEvictions(requests []model.Request) (served func()) {
 	count := func() (n uint64) {
 		for _, l := range w.node().Stats().Limits {

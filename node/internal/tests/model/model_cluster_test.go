@@ -18,7 +18,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// cluster is the product under test. Its methods return errors, so that a history that fails in them is reported and shrunk.
+// cluster is the product under test. Its methods return errors, so that a history that fails in
+// them is reported and shrunk.
 type cluster struct {
 	members  []*member
 	config   config.Config

@@ -98,12 +98,14 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 }
 
-// isQuietBan reports whether a verdict is that of a ban that allows the request. Responses do not reveal it.
+// isQuietBan reports whether a verdict is that of a ban that allows the request. Responses do not
+// reveal it.
 func isQuietBan(v model.Verdict, outcome model.Outcome) bool {
 	return v.Limit.IsBan() && (outcome == model.Allowed || v.Outcome == model.Allowed && !v.Unsure)
 }
 
-// compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which has a maximum.
+// compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which
+// has a maximum.
 func (w *world) compareWait(source string, got time.Duration, want model.Wait, d *model.Decision) {
 	denying := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v model.Verdict) bool { return !v.Denies() && (!v.Unsure || v.Limit.Shadow) })
 	hasQuota := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Window != "" })

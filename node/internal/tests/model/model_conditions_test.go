@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// Requests spell the limited paths in many ways. Whether an unusual spelling of an exempt path is exempt is not specified.
+// Requests spell the limited paths in many ways. Whether an unusual spelling of an exempt path is
+// exempt is not specified.
 var (
 	limitedPaths = []string{"/login", "/login", "/api/**", "/flats/*/lock"}
 	exemptPaths  = []string{"/public/**", "/public/**", "/health"}
@@ -125,8 +126,8 @@ func (g *generator) attributes() *model.Attributes {
 		Headers: map[string]string{"X-Tier": pick(g, "", "free", "free", "paid"), "X-Region": pick(g, "", "eu", "us", "asia")}}
 }
 
-// forProxy adds the attributes that a proxy forwards, which are sometimes incomplete. It may leave out the keys of skipped limits,
-// or repeat a key.
+// forProxy adds the attributes that a proxy forwards, which are sometimes incomplete. It may leave
+// out the keys of skipped limits, or repeat a key.
 func forProxy(g *generator, c *call) {
 	c.ProbeMissing, c.Attributes, c.forwarded = true, g.attributes(), g.percent(50)
 	a := c.Attributes

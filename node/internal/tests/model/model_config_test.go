@@ -27,7 +27,8 @@ func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
 func (g *generator) capacity() int64 { return pick[int64](g, 2, 3, 5, 8, 12, 20) }
 
-// anyCapacity returns a capacity for a limit, a plan or an override. Unlike capacity, it may return 0 or unlimited.
+// anyCapacity returns a capacity for a limit, a plan or an override. Unlike capacity, it may return
+// 0 or unlimited.
 func (g *generator) anyCapacity() int64 {
 	capacity, special := g.capacity(), pick[int64](g, 0, model.Unlimited)
 	if g.percent(16) {
@@ -53,7 +54,8 @@ var (
 	planNames   = []string{"free", "pro"}
 )
 
-// setting is an optional setting of a limit. To add one, extend model.Limit and add an entry to settings.
+// setting is an optional setting of a limit. To add one, extend model.Limit and add an entry to
+// settings.
 type setting struct {
 	name    string
 	percent int                                // the share of eligible limits that get the setting
@@ -295,7 +297,8 @@ const keysYAML = `keys:
 // keyHeaders maps key names to the headers in which /v1/check finds them.
 var keyHeaders = map[string]string{"org": "X-Org", "user": "X-User", model.HashedKey: "X-Api-Key", model.AddressKey: "X-Forwarded-For"}
 
-// configFile returns the complete file. A failure shows only configYAML, because the rest follows from it.
+// configFile returns the complete file. A failure shows only configYAML, because the rest follows
+// from it.
 func configFile(c model.Config, version int) string {
 	var rules []string
 	rule := func(kind, target string) {

@@ -28,7 +28,8 @@ func (w *world) startAgain() {
 	w.sleep(0)
 }
 
-// restartCluster stops all nodes cleanly. Virtual time passes quickly while no node runs, so this is also how histories reach the end of long windows.
+// restartCluster stops all nodes cleanly. Virtual time passes quickly while no node runs, so this
+// is also how histories reach the end of long windows.
 func restartCluster(w *world, g *generator) {
 	const day = 24 * time.Hour
 	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(day)-10*time.Second, untilNext(day)+5*day)
@@ -61,7 +62,8 @@ func (w *world) startAllAfter(down time.Duration) {
 	w.sleep(0)
 }
 
-// awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes there is no need to wait, because the peers have the state.
+// awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes
+// there is no need to wait, because the peers have the state.
 func (w *world) awaitSnapshot() {
 	if len(w.cluster.members) == 1 {
 		w.logf("wait for a snapshot")
@@ -81,7 +83,8 @@ func (w *world) crashAndRestart() {
 	w.startAgain()
 }
 
-// crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot had must survive.
+// crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot
+// had must survive.
 func crashNode(w *world, g *generator) {
 	c, ok := w.callFor(g, takable)
 	if !ok {
@@ -120,8 +123,9 @@ func crashNode(w *world, g *generator) {
 	}
 }
 
-// followLostTake tells the model whether a crash has lost the last take of a sliding window. The parameter named without is the same bucket in a model
-// that lacks the take, and the parameter named visible is the usage that a read of that bucket would show.
+// followLostTake tells the model whether a crash has lost the last take of a sliding window. The
+// parameter named without is the same bucket in a model that lacks the take, and the parameter
+// named visible is the usage that a read of that bucket would show.
 func (w *world) followLostTake(b, without *model.Bucket, visible model.Bucket) {
 	got, _ := w.readBucket(b)
 	kept := w.model.Visible(b)
@@ -134,8 +138,9 @@ func (w *world) followLostTake(b, without *model.Bucket, visible model.Bucket) {
 	}
 }
 
-// race sends a burst to every node within one gossip round. Each node decides alone, so the cluster admits at most what is left
-// once per node. Afterwards all that was admitted must count, as a debt if necessary.
+// race sends a burst to every node within one gossip round. Each node decides alone, so the cluster
+// admits at most what is left once per node. Afterwards all that was admitted must count, as a debt
+// if necessary.
 func race(w *world, g *generator) {
 	c, ok := w.callFor(g, takable)
 	if !ok || len(w.cluster.members) == 1 {
@@ -150,7 +155,8 @@ func race(w *world, g *generator) {
 	w.model.MayStillWait()
 }
 
-// burst repeats a call n times on the current node. view is a copy of the model with only the takes that this node knows of.
+// burst repeats a call n times on the current node. view is a copy of the model with only the takes
+// that this node knows of.
 func (w *world) burst(view *model.Model, c call, n int) {
 	for range n {
 		want := view.Judge(c.Request)
@@ -160,8 +166,8 @@ func (w *world) burst(view *model.Model, c call, n int) {
 	}
 }
 
-// raceCredits sends one credit to every node within one gossip round. Together they may give back more than was used, but later
-// takes and charges must still count in full.
+// raceCredits sends one credit to every node within one gossip round. Together they may give back
+// more than was used, but later takes and charges must still count in full.
 func raceCredits(w *world, g *generator) {
 	c, ok := w.callFor(g, someBuckets)
 	if !ok || len(w.cluster.members) == 1 {
@@ -171,7 +177,8 @@ func raceCredits(w *world, g *generator) {
 	w.credit(c, g.Perm(len(w.cluster.members))...)
 }
 
-// suspend holds back the packets from and to the current node for 6 s, as SIGSTOP does. It calls meanwhile once the others have given up on that node.
+// suspend holds back the packets from and to the current node for 6 s, as SIGSTOP does. It calls
+// meanwhile once the others have given up on that node.
 func (w *world) suspend(meanwhile func()) {
 	m, began := w.node(), time.Now()
 	w.logf("suspend")

@@ -66,7 +66,8 @@ func (g *generator) editConfig(c model.Config) model.Config {
 	return c
 }
 
-// pickLimit returns a limit of c, or nil. Choosing from the original names keeps a step's limit when the config shrinks.
+// pickLimit returns a limit of c, or nil. Choosing from the original names keeps a step's limit
+// when the config shrinks.
 func (g *generator) pickLimit(c model.Config) *model.Limit {
 	name := pick(g, g.config.Limits...).Name
 	return cmp.Or(c.Limit(name), c.Limit(name+misspelled))
@@ -127,7 +128,8 @@ func revert(w *world, g *generator) {
 	}
 }
 
-// editForAWhile edits a limit that is in use, lets something happen, and reverts the edit. Random steps rarely achieve that.
+// editForAWhile edits a limit that is in use, lets something happen, and reverts the edit. Random
+// steps rarely achieve that.
 func editForAWhile(w *world, g *generator) {
 	before, cfg := w.model.Config, w.model.Config.Clone()
 	l := g.pickLimit(cfg)
@@ -228,7 +230,8 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 	w.sleep(100 * time.Millisecond) // let nodes apply the reservations that ended while their limit was missing
 }
 
-// restartOneWith starts the current node with an edited file. Its peers learn the limits from it, at a moment that the model does not know.
+// restartOneWith starts the current node with an edited file. Its peers learn the limits from it,
+// at a moment that the model does not know.
 func (w *world) restartOneWith(change, file string, cfg model.Config) {
 	w.awayFromEnds(w.model.Config, cfg)
 	w.compareCounts()

@@ -19,8 +19,9 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// Every limit and group has an Envoy rule whose first entry is take=NAME. Every limit also has a charge rule, charge=NAME.
-// Those with conditions have a third rule, describe=NAME, whose descriptors end with attributes.
+// Every limit and group has an Envoy rule whose first entry is take=NAME. Every limit also has a
+// charge rule, charge=NAME. Those with conditions have a third rule, describe=NAME, whose
+// descriptors end with attributes.
 const (
 	envoyDomain   = "edge"
 	envoyTake     = "take"
@@ -126,7 +127,8 @@ func (w *world) envoy(calls []envoyCall) {
 	}
 }
 
-// shouldRateLimit passes the request and the response through the node's codec, as the gRPC server does.
+// shouldRateLimit passes the request and the response through the node's codec, as the gRPC server
+// does.
 func (w *world) shouldRateLimit(request *ratelimitv3.RateLimitRequest) *ratelimitv3.RateLimitResponse {
 	data, err := proto.Marshal(request)
 	w.check(err)

@@ -236,7 +236,8 @@ func TestRestoreKeepsUsageAsideFromALaterWindowOfTheSameMinute(t *testing.T) {
 	})
 }
 
-// A node adapts a bucket when it first sees it after the expiry. Here, the majority's refill clock is back at full speed by then, but has not caught up.
+// A node adapts a bucket when it first sees it after the expiry. Here, the majority's refill clock
+// is back at full speed by then, but has not caught up.
 func TestPartitionAfterAnOverrideHasEndedAddsNoRefill(t *testing.T) {
 	for seed := range uint64(4) { // a sweep may adapt the bucket earlier
 		history{nodes: 3, seed: seed}.playFound(t, []model.Limit{tokenBucket(20, perMinute(60))}, func(s scenario) {
@@ -371,7 +372,8 @@ func TestLowerCapacityByRestartKeepsTheRefillOfTheDowntime(t *testing.T) {
 	}
 }
 
-// A restart withholds a second from the refill clock. In a cluster that was founded just before a window began, that second decides about a whole step.
+// A restart withholds a second from the refill clock. In a cluster that was founded just before a
+// window began, that second decides about a whole step.
 func TestShortWindowThatReturnsByRestartCountsEachWindowOfTheDowntime(t *testing.T) {
 	founded := time.Date(2027, 1, 20, 11, 59, 59, 5e8, time.UTC)
 	history{nodes: 1, start: founded}.playFound(t, []model.Limit{quota("a", 5, "10s", "")}, func(s scenario) {

@@ -1,6 +1,7 @@
 package model_test
 
-// These histories are like those of model_found_test.go, and check the balances and waits that responses report.
+// These histories are like those of model_found_test.go, and check the balances and waits that
+// responses report.
 
 import (
 	"testing"

@@ -1,6 +1,7 @@
 package model_test
 
-// These histories are like those of model_found_test.go, and follow lockouts, estimates and usage through edits and their reverts.
+// These histories are like those of model_found_test.go, and follow lockouts, estimates and usage
+// through edits and their reverts.
 
 import (
 	"testing"

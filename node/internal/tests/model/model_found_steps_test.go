@@ -10,7 +10,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// playFound plays a history of one customer, which begins with the first limit. By default it starts at noon, together with all windows below a day.
+// playFound plays a history of one customer, which begins with the first limit. By default it
+// starts at noon, together with all windows below a day.
 func playFound(t *testing.T, nodes int, limits []model.Limit, play func(s scenario)) {
 	t.Helper()
 	history{nodes: nodes}.playFound(t, limits, play)
@@ -71,7 +72,8 @@ func (s scenario) wantUsed(want float64) {
 	}
 }
 
-// wantWait checks the predicted wait for one token, which may be half a second longer than the exact one.
+// wantWait checks the predicted wait for one token, which may be half a second longer than the
+// exact one.
 func (s scenario) wantWait(want time.Duration) {
 	if got := time.Duration(s.view().Next.RetryAfterMS) * time.Millisecond; got < want || got > want+time.Second/2 {
 		s.failf("%s says to retry after %v, want %v", s.name, got, want)
@@ -108,7 +110,8 @@ func (s scenario) edited(change func(*model.Limit)) model.Config {
 	return cfg
 }
 
-// atEachPhase plays a history in clusters that have run for different times, because short windows depend on the phase of the refill clock.
+// atEachPhase plays a history in clusters that have run for different times, because short windows
+// depend on the phase of the refill clock.
 func atEachPhase(t *testing.T, limit model.Limit, play func(s scenario)) {
 	t.Helper()
 	for down := time.Duration(0); down < 10*time.Second; down += 2500 * time.Millisecond {

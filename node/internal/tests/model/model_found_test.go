@@ -1,7 +1,7 @@
 package model_test
 
-// These are reduced histories in which the product and the model have differed. They use no seed. Each also states the documented result, so that
-// it fails if both sides go wrong together.
+// These are reduced histories in which the product and the model have differed. They use no seed.
+// Each also states the documented result, so that it fails if both sides go wrong together.
 
 import (
 	"testing"

@@ -102,7 +102,8 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, nil
 }
 
-// throughMiddleware sends one request through a middleware that fails open. Only the log distinguishes a failure from an allowed request.
+// throughMiddleware sends one request through a middleware that fails open. Only the log
+// distinguishes a failure from an allowed request.
 func (w *world) throughMiddleware(c call, build func(middleware.Config) func(http.Handler) http.Handler) response {
 	var log bytes.Buffer
 	cfg := middleware.Config{Limit: c.Target, Cost: c.Amounts[model.Cost], OnFailure: middleware.FailOpen, Logger: slog.New(slog.NewTextHandler(&log, nil))}

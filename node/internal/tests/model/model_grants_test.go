@@ -17,7 +17,8 @@ func isQuota(target string, limits []model.Limit) bool {
 	return limits[0].Name == target && limits[0].Window != "" && !limits[0].Carries()
 }
 
-// pickGrant returns a call that names a bucket of a quota, and an id. With a probability of percentKnown, it tries to reuse those of an existing grant.
+// pickGrant returns a call that names a bucket of a quota, and an id. With a probability of
+// percentKnown, it tries to reuse those of an existing grant.
 func (w *world) pickGrant(g *generator, percentKnown int) (c call, id model.GrantID, ok bool) {
 	if c, ok = w.callFor(g, isQuota); !ok {
 		return c, id, false

@@ -151,7 +151,8 @@ func (w *world) fromHeaders(allowed bool, h http.Header) response {
 	return got
 }
 
-// retryAfter returns the value of Retry-After. It returns model.Never if the header is missing, which means that waiting does not help.
+// retryAfter returns the value of Retry-After. It returns model.Never if the header is missing,
+// which means that waiting does not help.
 func retryAfter(h http.Header) time.Duration {
 	d, _ := time.ParseDuration(header(h, "Retry-After") + "s")
 	return cmp.Or(d, model.Never)
@@ -228,7 +229,8 @@ func requestsOf(calls []call) (requests []model.Request) {
 	return requests
 }
 
-// independentBatch sends a batch that is not atomic. A cost above both the customer's and the limit's own capacity rejects all of it.
+// independentBatch sends a batch that is not atomic. A cost above both the customer's and the
+// limit's own capacity rejects all of it.
 func (w *world) independentBatch(calls []call) {
 	rec := w.sendBatch(false, calls)
 	impossible := func(v model.Verdict) bool {

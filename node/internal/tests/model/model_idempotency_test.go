@@ -83,7 +83,8 @@ func (w *world) refund(k *keyedTake) {
 	k.refunded = true
 }
 
-// refundAfterReset refunds a take whose usage was cleared, and charges it again, so that a balance above the capacity would show.
+// refundAfterReset refunds a take whose usage was cleared, and charges it again, so that a balance
+// above the capacity would show.
 func refundAfterReset(w *world, g *generator) {
 	k := w.pickTake(g)
 	if k == nil {
@@ -111,7 +112,8 @@ func refundWithoutKey(w *world, g *generator) {
 	}
 }
 
-// resetWithKey sends a reset with an idempotency key. Sometimes it repeats the reset on a random node after a new take, which must not be cleared.
+// resetWithKey sends a reset with an idempotency key. Sometimes it repeats the reset on a random
+// node after a new take, which must not be cleared.
 func resetWithKey(w *world, g *generator) {
 	c, ok := w.resetCall(g)
 	if !ok {

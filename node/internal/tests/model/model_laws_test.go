@@ -1,7 +1,8 @@
 package model_test
 
-// Two laws hold in every history. They are checked on what the product reports, and use nothing of the model but the config and the table of
-// tolerances. So they also catch a wrong rule that the model shares with the product, and they cover new operations without changes.
+// Two laws hold in every history. They are checked on what the product reports, and use nothing of
+// the model but the config and the table of tolerances. So they also catch a wrong rule that the
+// model shares with the product, and they cover new operations without changes.
 
 import (
 	"fmt"
@@ -55,7 +56,8 @@ func (b balance) String() string {
 	return fmt.Sprintf("%s: used %v, reserved %v, of %v+%v, locked for %d ms", b.at.UTC().Format("Jan 2 15:04:05.0"), b.Used, b.Reserved, b.Capacity, b.ToppedUp, b.LockedForMS)
 }
 
-// readBalances reads the buckets of all callers on the current node. It skips limits with max_buckets, which may evict and share buckets.
+// readBalances reads the buckets of all callers on the current node. It skips limits with
+// max_buckets, which may evict and share buckets.
 func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balance {
 	all := map[balanceID]balance{}
 	for _, l := range w.model.Config.Limits {
@@ -93,7 +95,8 @@ func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balanc
 	return all
 }
 
-// expectNoChange checks the first law: after a clean restart, balances and lockouts differ only by what the time in between explains.
+// expectNoChange checks the first law: after a clean restart, balances and lockouts differ only by
+// what the time in between explains.
 func (w *world) expectNoChange(restart func()) {
 	all := func(model.Limit) bool { return true }
 	before := w.readBalances(all)
@@ -106,8 +109,9 @@ func (w *world) expectNoChange(restart func()) {
 	}
 }
 
-// isExplainedByTime reports whether the time between two readings explains their difference. It allows for refill, for the ends of short windows, for
-// takes that leave a sliding window, and for reservations and overrides that have expired.
+// isExplainedByTime reports whether the time between two readings explains their difference. It
+// allows for refill, for the ends of short windows, for takes that leave a sliding window, and for
+// reservations and overrides that have expired.
 func (w *world) isExplainedByTime(was, now balance) bool {
 	clock := w.model.Slack(model.Downtime, 1500*time.Millisecond)
 	if was.OverrideUntil != nil && !was.OverrideUntil.After(now.at) {
@@ -139,8 +143,9 @@ func (w *world) isExplainedByTime(was, now balance) bool {
 	return sameSize && isExplained && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
 }
 
-// expectNoGift checks the second law: a quota's balance never rises without a reason. A window that was not seen before is not checked, because it is
-// new or has started afresh after an edit. A window that a revert brings back is compared with its last reading.
+// expectNoGift checks the second law: a quota's balance never rises without a reason. A window that
+// was not seen before is not checked, because it is new or has started afresh after an edit. A
+// window that a revert brings back is compared with its last reading.
 func (w *world) expectNoGift() {
 	shown := w.readBalances(func(l model.Limit) bool { return l.Window != "" && !l.Carries() })
 	for id, was := range w.balances {
@@ -164,7 +169,8 @@ func (w *world) spends(target, quota string) bool {
 	})
 }
 
-// explainedRise returns by how much a balance may have risen between two readings. It searches the history for the requests between them.
+// explainedRise returns by how much a balance may have risen between two readings. It searches the
+// history for the requests between them.
 func (w *world) explainedRise(was, now balance) float64 {
 	const keptAsideFor = 30 * 24 * time.Hour
 	if was.hidden && was.ToppedUp == 0 && now.at.Sub(was.at) > keptAsideFor {

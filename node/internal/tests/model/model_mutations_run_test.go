@@ -17,8 +17,8 @@ import (
 	"testing"
 )
 
-// The model test must notice the loss of any step. A build takes longer than most runs, so the mutations within functions share one binary,
-// and an environment variable selects among them.
+// The model test must notice the loss of any step. A build takes longer than most runs, so the
+// mutations within functions share one binary, and an environment variable selects among them.
 func TestModelDetectsMutations(t *testing.T) {
 	sources, switched := withSwitches(t)
 	shared := buildWith(t, sources)
@@ -52,7 +52,8 @@ func TestModelDetectsMutations(t *testing.T) {
 	t.Logf("caught %d of %d mutations", caught, run)
 }
 
-// playUntilFailure runs a build of the model test with a mutation, and stops it at the first history that fails.
+// playUntilFailure runs a build of the model test with a mutation, and stops it at the first
+// history that fails.
 func playUntilFailure(t *testing.T, binary, step string) (string, error) {
 	histories := "Nodes"
 	switch {
@@ -71,7 +72,8 @@ func playUntilFailure(t *testing.T, binary, step string) (string, error) {
 	return string(out), err
 }
 
-// withSwitches returns source files in which each mutated function begins with a branch to its mutated body, and the mutations that they contain.
+// withSwitches returns source files in which each mutated function begins with a branch to its
+// mutated body, and the mutations that they contain.
 func withSwitches(t *testing.T) (sources map[string]string, switched map[mutation]bool) {
 	sources, switched = map[string]string{}, map[mutation]bool{}
 	for _, m := range mutations {

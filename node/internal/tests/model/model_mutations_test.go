@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// mutation removes one step of the decision order or one rule about accounts, by replacing text in a source file.
+// mutation removes one step of the decision order or one rule about accounts, by replacing text in
+// a source file.
 type mutation struct{ step, file, from, to string }
 
 // nodeDir is the directory that the files of the mutations are relative to.
@@ -107,14 +108,16 @@ var mutations = []mutation{
 	{"save what is set aside", "internal/store/saved.go", "\t\t\tc.addCopy(b, r)\n", ""},
 	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
 
-	// The names of these mutations must contain "sliding". That makes playUntilFailure run TestSlidingWindowsMatchModel to detect them.
+	// The names of these mutations must contain "sliding". That makes playUntilFailure run
+	// TestSlidingWindowsMatchModel to detect them.
 	{"refund the own take of a sliding window", "limiter/sliding.go", "b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount},",
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
 	{"load the cells of a sliding window", cellsDir + "wire.go", "return l, nil", "return new(Log), nil"},
 
-	// The names of these mutations must contain "chain". That makes playUntilFailure run TestChainsMatchModel to detect them.
+	// The names of these mutations must contain "chain". That makes playUntilFailure run
+	// TestChainsMatchModel to detect them.
 	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
 	{"release the estimate of a chain", "reserve/chain_split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
 	{"fill the reserved shares of a chain first", "reserve/chain_split.go", "return p.past > 0", "return false"},

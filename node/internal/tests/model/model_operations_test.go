@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// operation sends something to the current node, applies it to the model, and compares the results. It does nothing if the config has no suitable
-// limit.
+// operation sends something to the current node, applies it to the model, and compares the results.
+// It does nothing if the config has no suitable limit.
 type operation func(w *world, g *generator)
 
 type weightedOperation struct {
@@ -82,7 +82,8 @@ var operations = []weightedOperation{
 	{1, restoreOtherCluster},
 }
 
-// takeThrough returns a take through one front end. adapt, if not nil, adjusts the call to that front end.
+// takeThrough returns a take through one front end. adapt, if not nil, adjusts the call to that
+// front end.
 func takeThrough(send func(*world, call) response, adapt func(*generator, *call)) operation {
 	return func(w *world, g *generator) {
 		c, ok := w.callFor(g, takable)
@@ -105,15 +106,15 @@ func forMiddleware(g *generator, c *call) {
 	}
 }
 
-// forClient adapts a call to the middleware of node/client. It is like forMiddleware, but that client adds an idempotency key to takes from strict
-// limits.
+// forClient adapts a call to the middleware of node/client. It is like forMiddleware, but that
+// client adds an idempotency key to takes from strict limits.
 func forClient(g *generator, c *call) {
 	forMiddleware(g, c)
 	c.Keyed = true
 }
 
-// forGo adapts a call to the Go API: it restores a part of the key that addMistake has removed. Go calls accept an incomplete key, but no other front
-// end can read its bucket.
+// forGo adapts a call to the Go API: it restores a part of the key that addMistake has removed. Go
+// calls accept an incomplete key, but no other front end can read its bucket.
 func forGo(g *generator, c *call) {
 	for _, name := range keyNames(c.limits) {
 		if c.Keys[name] == "" && len(c.limits) == 1 {
@@ -201,7 +202,8 @@ func (w *world) reserve(g *generator, c call) {
 	}
 }
 
-// pickReservation returns the index of a random reservation and a random usage, both as a map for the model and as request parameters.
+// pickReservation returns the index of a random reservation and a random usage, both as a map for
+// the model and as request parameters.
 func (w *world) pickReservation(g *generator) (i int, used map[string]int64, params []string) {
 	used = map[string]int64{"": g.amount()}
 	for _, name := range amountNames {
@@ -237,7 +239,8 @@ func settle(w *world, g *generator) {
 	w.model.Settle(i, used)
 }
 
-// withPresentAmounts adds the amounts that edits have added to the group of a reservation. A node that lacks the reservation cannot know that it needs fewer.
+// withPresentAmounts adds the amounts that edits have added to the group of a reservation. A node
+// that lacks the reservation cannot know that it needs fewer.
 func (w *world) withPresentAmounts(id string, params []string) []string {
 	_, group, _ := strings.Cut(id, ".")
 	for _, l := range w.model.Config.Resolve(group) {
@@ -249,8 +252,9 @@ func (w *world) withPresentAmounts(id string, params []string) []string {
 	return params
 }
 
-// statusOfLost returns the status for the settlement or renewal of a reservation that no node has. The id of a group's reservation names the
-// group, and is invalid once that cannot be reserved any more.
+// statusOfLost returns the status for the settlement or renewal of a reservation that no node has.
+// The id of a group's reservation names the group, and is invalid once that cannot be reserved any
+// more.
 func (w *world) statusOfLost(id string, usual int) int {
 	hasPart := func(l model.Limit) bool { return l.InFlight || l.Counts != "" }
 	if _, group, ok := strings.Cut(id, "."); ok && !slices.ContainsFunc(w.model.Config.Resolve(group), hasPart) {
@@ -326,7 +330,8 @@ func wait(w *world, g *generator) {
 	w.sleep(d)
 }
 
-// crossMinute waits for the next minute. Histories start shortly before the end of a month, so this can end longer windows too.
+// crossMinute waits for the next minute. Histories start shortly before the end of a month, so this
+// can end longer windows too.
 func crossMinute(w *world, _ *generator) {
 	w.logf("wait for the next minute")
 	w.sleep(untilNext(time.Minute))

@@ -61,7 +61,8 @@ func TestOvershootThatWasCreditedIsNotRefundedFromLaterTakes(t *testing.T) {
 	})
 }
 
-// TestShortWindowsMatchModel settles estimates in later windows, which have often inherited an overshoot. Other histories rarely do.
+// TestShortWindowsMatchModel settles estimates in later windows, which have often inherited an
+// overshoot. Other histories rarely do.
 func TestShortWindowsMatchModel(t *testing.T) {
 	seeds.Run(t, 20, func(t *testing.T, seed uint64) {
 		h := history{nodes: 1 + 2*int(seed%2), seed: seed}

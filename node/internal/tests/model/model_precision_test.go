@@ -14,8 +14,8 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
-// maxVaguePercent is the highest allowed percentage of decisions that the model cannot predict, and of usage checks in which it does not know the
-// amount.
+// maxVaguePercent is the highest allowed percentage of decisions that the model cannot predict, and
+// of usage checks in which it does not know the amount.
 const maxVaguePercent = 5
 
 // leastReached is how often the default histories must reach each feature.

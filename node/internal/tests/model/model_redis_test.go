@@ -92,7 +92,8 @@ func (w *world) readReply() any {
 	return line[1:]
 }
 
-// fromNumbers decodes the five numbers of TAKE, CL.THROTTLE and RESERVE. They have no reason, so the model supplies it.
+// fromNumbers decodes the five numbers of TAKE, CL.THROTTLE and RESERVE. They have no reason, so
+// the model supplies it.
 func (w *world) fromNumbers(reply any, r model.Request) (got response) {
 	numbers, ok := reply.([]any)
 	if !ok {

@@ -32,7 +32,8 @@ func reset(w *world, g *generator) {
 	}
 }
 
-// resetReserved resets the bucket of an open reservation and charges it, so that a refund of the old estimate would show.
+// resetReserved resets the bucket of an open reservation and charges it, so that a refund of the
+// old estimate would show.
 func resetReserved(w *world, g *generator) {
 	if len(w.model.Reservations) == 0 {
 		reserve(w, g)
@@ -77,8 +78,8 @@ func (w *world) reset(g *generator, c call) {
 	pick(g, (*world).httpReset, (*world).redisReset, (*world).nodeReset, (*world).clientReset)(w, c)
 }
 
-// raceResets sends one reset to every node within one gossip round, and a take to the first of them. The resets count once, and
-// none of them cancels the take.
+// raceResets sends one reset to every node within one gossip round, and a take to the first of
+// them. The resets count once, and none of them cancels the take.
 func raceResets(w *world, g *generator) {
 	c, ok := w.resetCall(g)
 	if !ok || len(w.cluster.members) == 1 {

@@ -29,10 +29,12 @@ func (w *world) restore(g *generator, b backup) {
 	w.decodeOK(w.serveAsOperator(newRequest("POST", "/-/restore", b.file)), new(any))
 }
 
-// restoreFreshBackup makes a backup on the current node, and restores it on any node. That must change nothing.
+// restoreFreshBackup makes a backup on the current node, and restores it on any node. That must
+// change nothing.
 func restoreFreshBackup(w *world, g *generator) { w.restore(g, w.backUp()) }
 
-// restoreOwnBackup restores a backup after more has happened in the same cluster. That must change nothing.
+// restoreOwnBackup restores a backup after more has happened in the same cluster. That must change
+// nothing.
 func restoreOwnBackup(w *world, g *generator) {
 	b := w.backUp()
 	for range 1 + g.IntN(3) {
@@ -66,7 +68,8 @@ func restoreIntoEmptyCluster(w *world, g *generator) {
 	w.sleep(time.Second) // reservations that have expired meanwhile are refunded
 }
 
-// restoreOtherCluster restores two backups of another cluster, repeatedly and in any order, while this one uses the same quotas.
+// restoreOtherCluster restores two backups of another cluster, repeatedly and in any order, while
+// this one uses the same quotas.
 func restoreOtherCluster(w *world, g *generator) {
 	c, ok := w.callFor(g, func(target string, limits []model.Limit) bool {
 		return isQuota(target, limits) && limits[0].MaxBuckets == 0
@@ -96,7 +99,8 @@ func restoreOtherCluster(w *world, g *generator) {
 	}
 }
 
-// backUpOtherCluster runs a cluster with the same name and config for a while, and returns an earlier and a later backup of it.
+// backUpOtherCluster runs a cluster with the same name and config for a while, and returns an
+// earlier and a later backup of it.
 func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 	w.logf("start another cluster")
 	other := &world{cluster: newCluster(w.node().T, memnet.New(1), 1, w.cluster.seeds), model: model.New(w.model.Config, time.Now())}
@@ -127,7 +131,8 @@ func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 	return backups
 }
 
-// useQuota charges, credits or resets the bucket of a call. A large credit makes the node start a new generation of the bucket's counters.
+// useQuota charges, credits or resets the bucket of a call. A large credit makes the node start a
+// new generation of the bucket's counters.
 func (w *world) useQuota(g *generator, c call) {
 	c.Amounts = g.newCall(c.Target, c.limits).Amounts
 	switch g.IntN(5) {

@@ -28,7 +28,8 @@ func (s scenario) of(limit string) scenario {
 
 func (s scenario) customer() model.Customer { return model.Customer{Name: "org", Value: s.org} }
 
-// newScenario adds a limit whose capacity is 5 by default. Its window is picked from windows, where "" means a refill rate, or a sliding window if l has one.
+// newScenario adds a limit whose capacity is 5 by default. Its window is picked from windows, where
+// "" means a refill rate, or a sliding window if l has one.
 func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
 	name := fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)
 	s, cfg := scenario{w, g, name, name}, w.model.Config.Clone()
@@ -108,7 +109,8 @@ func (s scenario) buy(tokens int64) {
 	s.settleDown()
 }
 
-// pause waits without reading any bucket, because a read may bring a bucket up to date and so hide a fault.
+// pause waits without reading any bucket, because a read may bring a bucket up to date and so hide
+// a fault.
 func (s scenario) pause(d time.Duration) {
 	s.logf("wait %v", d)
 	s.sleep(d)
@@ -148,7 +150,8 @@ func outliveOverrideLocked(w *world, g *generator) {
 	w.audit()
 }
 
-// resetAtMaxBuckets leaves a reset bucket idle until a sweep could evict it. The settlement must not refund what is taken afterwards.
+// resetAtMaxBuckets leaves a reset bucket idle until a sweep could evict it. The settlement must
+// not refund what is taken afterwards.
 func resetAtMaxBuckets(w *world, g *generator) {
 	s := w.newScenario(g, model.Limit{MaxBuckets: 1}, "", "hour", "month", "lifetime")
 	id, c := s.hold(4), s.call(0)
@@ -162,7 +165,8 @@ func resetAtMaxBuckets(w *world, g *generator) {
 	w.audit()
 }
 
-// editDuringLockout shortens the setting of a running lockout, and changes other limits with it or afterwards.
+// editDuringLockout shortens the setting of a running lockout, and changes other limits with it or
+// afterwards.
 func editDuringLockout(w *world, g *generator) {
 	other := w.newScenario(g, model.Limit{}, "")
 	s := w.newScenario(g, model.Limit{Lockout: time.Hour}, "", "", "day")
@@ -176,7 +180,8 @@ func editDuringLockout(w *world, g *generator) {
 	w.audit()
 }
 
-// editWindow switches back and forth between two windows that may begin at the same moment, or 30 seconds apart.
+// editWindow switches back and forth between two windows that may begin at the same moment, or 30
+// seconds apart.
 func editWindow(w *world, g *generator) {
 	windows := pick(g, []string{"minute", "90s"}, []string{"minute", "90s"}, []string{"90s", "minute"}, []string{"minute", "90s", "hour", "90s"},
 		[]string{"minute", "hour"}, []string{"hour", "minute"})
@@ -233,7 +238,8 @@ func shortenWindow(w *world, g *generator) {
 	s.takeInNextWindows()
 }
 
-// slowDownAfterEviction lowers a customer's rate on the first node that has evicted the bucket, while the others may still have their copies.
+// slowDownAfterEviction lowers a customer's rate on the first node that has evicted the bucket,
+// while the others may still have their copies.
 func slowDownAfterEviction(w *world, g *generator) {
 	s := w.newScenario(g, model.Limit{Size: model.Size{Rate: perMinute(600)}, TTL: pick(g, 2*time.Second, 5*time.Second)}, "")
 	s.take(5)
@@ -251,7 +257,8 @@ func slowDownAfterEviction(w *world, g *generator) {
 	w.settleDown()
 }
 
-// settleWhileSuspended settles a reservation while its owner is suspended, so that both the owner and the node that stands in for it refund it.
+// settleWhileSuspended settles a reservation while its owner is suspended, so that both the owner
+// and the node that stands in for it refund it.
 func settleWhileSuspended(w *world, g *generator) {
 	s := w.newScenario(g, model.Limit{Size: model.Size{Capacity: 30}, Sliding: pick(g, time.Minute, time.Hour)}, "")
 	owner, id := w.at, s.hold(20)

@@ -68,7 +68,8 @@ func newSlidingHistory(seed uint64, nodes int) history {
 	return h
 }
 
-// slidingWindow returns the length of a sliding window. Most are short enough for takes to leave them during a history.
+// slidingWindow returns the length of a sliding window. Most are short enough for takes to leave
+// them during a history.
 func (g *generator) slidingWindow() time.Duration {
 	const s, day = time.Second, 24 * time.Hour
 	return pick(g, s, 3*s, 3*s, 10*s, 10*s, 10*s, 45*s, time.Minute, 7*time.Minute, time.Hour, day, 7*day)
@@ -83,7 +84,8 @@ func slidingYAML(window time.Duration) string {
 	return when(window > 0, ", window: "+name+", sliding: true")
 }
 
-// takeAroundWindowEnd exhausts a short sliding window. It tries again just before those takes may leave, and just after they must have left.
+// takeAroundWindowEnd exhausts a short sliding window. It tries again just before those takes may
+// leave, and just after they must have left.
 func takeAroundWindowEnd(w *world, g *generator) {
 	c, ok := w.callFor(g, func(_ string, limits []model.Limit) bool {
 		return takable("", limits) && limits[0].Sliding > 0 && limits[0].Sliding <= 10*time.Second
@@ -102,7 +104,8 @@ func takeAroundWindowEnd(w *world, g *generator) {
 	}
 }
 
-// refundAfterMoreTakes makes a take with an idempotency key from sliding windows, and refunds it after other operations.
+// refundAfterMoreTakes makes a take with an idempotency key from sliding windows, and refunds it
+// after other operations.
 func refundAfterMoreTakes(w *world, g *generator) {
 	c, ok := w.callFor(g, func(_ string, limits []model.Limit) bool {
 		return !slices.ContainsFunc(limits, func(l model.Limit) bool { return l.Sliding == 0 })
@@ -122,7 +125,8 @@ func refundAfterMoreTakes(w *world, g *generator) {
 	w.refund(k)
 }
 
-// settleOlderTake settles a reservation after a later take. The usage shows which of the two got the refund once the older one has left the window.
+// settleOlderTake settles a reservation after a later take. The usage shows which of the two got
+// the refund once the older one has left the window.
 func settleOlderTake(w *world, g *generator) {
 	const window = 10 * time.Second
 	s := w.newScenario(g, model.Limit{Sliding: window, Strict: g.nodes == 1 && g.percent(30)}, "")

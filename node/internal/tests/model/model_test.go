@@ -1,6 +1,7 @@
 package model_test
 
-// The model test plays random histories against real nodes and against node/internal/tests/model, and compares the two.
+// The model test plays random histories against real nodes and against node/internal/tests/model,
+// and compares the two.
 //
 //	model_test.go              histories: generate, play, shrink
 //	model_config_test.go       random configs; add a setting here
@@ -56,7 +57,8 @@ const (
 	differsFromModel = "the product differs from the model"
 )
 
-// TestNodesMatchModel plays the histories, and then checks that the comparison was precise enough to mean something.
+// TestNodesMatchModel plays the histories, and then checks that the comparison was precise enough
+// to mean something.
 func TestNodesMatchModel(t *testing.T) {
 	seeds.SkipSlow(t)
 	const onOneNode, onThreeNodes = 50, 10
@@ -99,7 +101,8 @@ func checkModel(t *testing.T, generate func(seed uint64, nodes int) history, nod
 	})
 }
 
-// history is one test case. Each step has a random seed of its own, so that removing a step does not change the others.
+// history is one test case. Each step has a random seed of its own, so that removing a step does
+// not change the others.
 type history struct {
 	nodes     int
 	seed      uint64 // for the random choices of the nodes
@@ -118,7 +121,8 @@ type step struct {
 func newHistory(seed uint64, nodes int) history {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes))), nodes: nodes}
 	g.config, g.callers = g.newConfig(), g.newCallers()
-	// 1 February 2027 is a Monday, so both a month and a week end at its midnight. The hours 0, -1 and -9 are that midnight in UTC, Berlin and Tokyo.
+	// 1 February 2027 is a Monday, so both a month and a week end at its midnight. The hours 0, -1
+	// and -9 are that midnight in UTC, Berlin and Tokyo.
 	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
 	h := history{nodes: nodes, generator: *g, config: g.config, start: boundary.Add(-time.Duration(10+g.IntN(80)) * time.Second)}
 	weighted := byWeight(operations)
@@ -141,7 +145,8 @@ func (h *history) endWith(op operation, g *generator) {
 	}
 }
 
-// play returns an empty report if product and model agree. Otherwise the report has the config, the operations and the first difference.
+// play returns an empty report if product and model agree. Otherwise the report has the config, the
+// operations and the first difference.
 func (h history) play(t *testing.T) (w *world, report string) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		time.Sleep(time.Until(h.start))
@@ -179,7 +184,8 @@ func (h history) play(t *testing.T) (w *world, report string) {
 	return w, report
 }
 
-// shrink removes nodes, steps and parts of the config for as long as the history fails for the same reason, and returns the last report.
+// shrink removes nodes, steps and parts of the config for as long as the history fails for the same
+// reason, and returns the last report.
 func (h history) shrink(t *testing.T, report string) string {
 	accept := func(smaller history) bool {
 		_, r := smaller.play(t)
@@ -266,8 +272,9 @@ func (w *world) betweenOperations() {
 	w.followChoices()
 }
 
-// settleDown waits until the next operation has one correct result: gossip has converged, no reservation is about to expire,
-// and no window or block is about to end. All windows end on a full second.
+// settleDown waits until the next operation has one correct result: gossip has converged, no
+// reservation is about to expire, and no window or block is about to end. All windows end on a full
+// second.
 func (w *world) settleDown() {
 	const guard = 300 * time.Millisecond
 	var converge time.Duration

@@ -69,7 +69,8 @@ func (w *world) compareUsage(got api.Used, b *model.Bucket) {
 	}
 }
 
-// showsLock reports whether a bucket can be locked. Limits in shadow mode and unlimited customers cannot.
+// showsLock reports whether a bucket can be locked. Limits in shadow mode and unlimited customers
+// cannot.
 func (w *world) showsLock(b *model.Bucket) bool {
 	l := w.model.Config.Limit(b.Limit)
 	return l.Lockout > 0 && !l.Shadow && w.model.SizeOf(b).Capacity != model.Unlimited
@@ -124,7 +125,8 @@ func readUsage(w *world, g *generator) {
 	}
 }
 
-// comparePrevious compares a caller's previous windows, and its accounts, which are in the same response.
+// comparePrevious compares a caller's previous windows, and its accounts, which are in the same
+// response.
 func (w *world) comparePrevious(keys model.Keys) {
 	var usage api.Usage
 	w.decodeOK(w.serve(newRequest("GET", "/v1/usage"+query(append(pairs(keys), "window=previous")), "")), &usage)
@@ -151,7 +153,8 @@ func (w *world) comparePrevious(keys model.Keys) {
 // isInUsage reports whether /v1/usage lists a limit.
 func isInUsage(l model.Limit) bool { return len(l.Key) > 0 && !l.Shadow && !l.Sized }
 
-// findUsed returns a limit's entry in a usage response. It fails unless the entry is present exactly when listed is true.
+// findUsed returns a limit's entry in a usage response. It fails unless the entry is present
+// exactly when listed is true.
 func (w *world) findUsed(usage api.Usage, l model.Limit, listed bool) (got api.Used, ok bool) {
 	i := slices.IndexFunc(usage.Limits, func(u api.Used) bool { return u.Limit == l.Name })
 	if listed != (i >= 0) {

@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// checkViews runs after each step. It normally checks one bucket, a different one each time. With OPENCLAW_LONG set, it checks all buckets and the
-// totals.
+// checkViews runs after each step. It normally checks one bucket, a different one each time. With
+// OPENCLAW_LONG set, it checks all buckets and the totals.
 func (w *world) checkViews(step int) {
 	buckets := w.model.Buckets()
 	if seeds.Long() {
@@ -24,7 +24,8 @@ func (w *world) checkViews(step int) {
 	}
 }
 
-// compareViews checks that each bucket's view predicts the model's next decision, and that /v1/usage shows the same.
+// compareViews checks that each bucket's view predicts the model's next decision, and that
+// /v1/usage shows the same.
 func (w *world) compareViews(buckets []*model.Bucket) {
 	for _, b := range buckets {
 		got, ok := w.readBucket(b)
@@ -83,7 +84,8 @@ func (w *world) comparePrediction(got api.Bucket, c call) {
 	}
 }
 
-// compareTotals checks that the export, the rankings and the statistics behind the metrics and the status page agree with each other.
+// compareTotals checks that the export, the rankings and the statistics behind the metrics and the
+// status page agree with each other.
 func (w *world) compareTotals() {
 	top := w.node().Limiter.Top(func() {})
 	var stats api.Stats

@@ -13,7 +13,8 @@ func write(w *world, g *generator) {
 	pick(g, changeAccount, changeAccount, changeAccount, blockNetwork, clearAccount, topUp, topUp, revoke, eraseCustomer)(w, g)
 }
 
-// writeOnSeveralNodes makes writes without waiting for gossip. Each is on all nodes when it is acknowledged.
+// writeOnSeveralNodes makes writes without waiting for gossip. Each is on all nodes when it is
+// acknowledged.
 func writeOnSeveralNodes(w *world, g *generator) {
 	w.awayFromWindowEnd()
 	for range 3 {
@@ -22,7 +23,8 @@ func writeOnSeveralNodes(w *world, g *generator) {
 	}
 }
 
-// awayFromWindowEnd waits until no block, no override and no window of a minute or longer ends during the next few writes.
+// awayFromWindowEnd waits until no block, no override and no window of a minute or longer ends
+// during the next few writes.
 func (w *world) awayFromWindowEnd() {
 	const writes = 8 * time.Second
 	ends := func(l model.Limit) bool { return !l.Carries() && l.ResetsBetween(time.Now(), time.Now().Add(writes)) }
@@ -32,14 +34,16 @@ func (w *world) awayFromWindowEnd() {
 	}
 }
 
-// crashAfterWrite kills a node right after it has acknowledged a write. The write must survive, with the buckets that it changed.
+// crashAfterWrite kills a node right after it has acknowledged a write. The write must survive,
+// with the buckets that it changed.
 func crashAfterWrite(w *world, g *generator) {
 	w.awaitSnapshot()
 	write(w, g)
 	w.crashAndRestart()
 }
 
-// writeWhileDown makes a write that one node misses. That node must learn of it, and must not bring back what the write removed.
+// writeWhileDown makes a write that one node misses. That node must learn of it, and must not bring
+// back what the write removed.
 func writeWhileDown(w *world, g *generator) {
 	down := w.at
 	if len(w.cluster.members) == 1 {
@@ -59,8 +63,9 @@ func writeWhileDown(w *world, g *generator) {
 	w.startAgain()
 }
 
-// writeInPartition isolates the current node, and writes to one customer and one grant on both sides. After the partition, the
-// later write of each account field wins, and the grant counts once, with the larger amount.
+// writeInPartition isolates the current node, and writes to one customer and one grant on both
+// sides. After the partition, the later write of each account field wins, and the grant counts
+// once, with the larger amount.
 func writeInPartition(w *world, g *generator) {
 	customer, ok := w.pickCustomer(g)
 	if !ok || len(w.cluster.members) == 1 {
@@ -101,8 +106,8 @@ func (w *world) topUpOnBothSides(g *generator, sides []int) {
 
 // changeInPartition changes or erases an account.
 func (w *world) changeInPartition(g *generator, c model.Customer) {
-	// Usage that one side records during the partition survives an erasure on the other side. The expiry of a reservation records usage, so no
-	// customer is erased while one is about to expire.
+	// Usage that one side records during the partition survives an erasure on the other side. The
+	// expiry of a reservation records usage, so no customer is erased while one is about to expire.
 	if g.percent(15) && !w.expiresWithin(time.Minute) && !w.model.HasRekeyedPart(c) {
 		w.erase(c)
 		w.model.MayMissErasure()

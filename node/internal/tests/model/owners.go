@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// owners records under which earlier key settings a bucket was used, so that an erasure can tell whose usage it holds. In the model, different key
-// names always read different parts of a request, so a new key name means different customers.
+// owners records under which earlier key settings a bucket was used, so that an erasure can tell
+// whose usage it holds. In the model, different key names always read different parts of a request,
+// so a new key name means different customers.
 type owners struct {
 	former  []Limit // the definitions with other keys under which the bucket was used
 	charged int64   // Bucket.charged at the last such edit
@@ -21,7 +22,8 @@ func usersOf(b *Bucket, l Limit) []Limit {
 	return append(slices.Clip(b.owners.former), l)
 }
 
-// ownersUnder returns the owners that the set-aside usage a has once it is restored under the definition l.
+// ownersUnder returns the owners that the set-aside usage a has once it is restored under the
+// definition l.
 func (a *aside) ownersUnder(l Limit) owners {
 	if slices.Equal(l.Key, a.limit.Key) || a.charged == 0 {
 		return a.owners
@@ -29,7 +31,8 @@ func (a *aside) ownersUnder(l Limit) owners {
 	return owners{usersOf(&a.Bucket, a.limit), a.charged}
 }
 
-// erases reports whether the erasure of c discards all usage of a bucket of l. If only some of the usage is c's, it marks the bucket as Unknown.
+// erases reports whether the erasure of c discards all usage of a bucket of l. If only some of the
+// usage is c's, it marks the bucket as Unknown.
 func (m *Model) erases(c Customer, b *Bucket, l Limit) bool {
 	users := usersOf(b, l)
 	isOwn := func(user Limit) bool { return !b.Overflow && user.isKeyOf(b.Key, c) }

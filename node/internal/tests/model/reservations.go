@@ -15,7 +15,8 @@ type Reservation struct {
 	ID    string
 	Parts []Part
 
-	// The reservation expires at some moment between these two times. The model makes no prediction in between.
+	// The reservation expires at some moment between these two times. The model makes no prediction
+	// in between.
 	ExpiresFrom, ExpiredBy time.Time
 	Expired                bool
 }
@@ -60,7 +61,8 @@ func (p Part) own() Part {
 	return p
 }
 
-// Reserve records the reservation of an allowed decision. In a group, limits that count requests get no part, because their tokens are never refunded.
+// Reserve records the reservation of an allowed decision. In a group, limits that count requests
+// get no part, because their tokens are never refunded.
 func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
 	for _, l := range m.Config.Resolve(r.Target) {
@@ -96,7 +98,8 @@ func (m *Model) partOf(v Verdict) Part {
 	return p
 }
 
-// Settle replaces the estimates of the i-th reservation by the usage. The map used has an entry for each part's Limit.Counts.
+// Settle replaces the estimates of the i-th reservation by the usage. The map used has an entry for
+// each part's Limit.Counts.
 func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
@@ -174,7 +177,8 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	m.Settle(i, used)
 }
 
-// isHeldWithoutDebt reports whether a part's estimate still counts in a ban, or in a shadow limit that refills. Such a limit records no debt.
+// isHeldWithoutDebt reports whether a part's estimate still counts in a ban, or in a shadow limit
+// that refills. Such a limit records no debt.
 func (m *Model) isHeldWithoutDebt(p Part) bool {
 	l := m.Config.Limit(p.Limit.Name)
 	if l == nil {
@@ -184,7 +188,8 @@ func (m *Model) isHeldWithoutDebt(p Part) bool {
 	return hasNoDebt && !p.cleared && !m.WindowEnded(p)
 }
 
-// staysAside reports whether an edit of its limit, and not the end of a window, has taken a part out of the current bucket.
+// staysAside reports whether an edit of its limit, and not the end of a window, has taken a part
+// out of the current bucket.
 func (m *Model) staysAside(p Part) bool {
 	l := m.Config.Limit(p.Bucket.Limit)
 	if l == nil || !p.taken {
@@ -212,7 +217,8 @@ func (m *Model) heldBy(res Reservation, b *Bucket) (tokens int64) {
 	return tokens
 }
 
-// WindowEnded reports whether a part was taken from an earlier window, or from usage that an edit has set aside.
+// WindowEnded reports whether a part was taken from an earlier window, or from usage that an edit
+// has set aside.
 func (m *Model) WindowEnded(p Part) bool {
 	l := m.Config.Limit(p.Bucket.Limit)
 	return l != nil && (p.counted != l.locationAt(m.Now) || l.Carries() && l.ResetsBetween(p.Made, m.Now))
@@ -254,7 +260,8 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 	}
 }
 
-// adjustPrevious is adjustPart for a part of the previous window, or of a window that is set aside. Other windows are not kept.
+// adjustPrevious is adjustPart for a part of the previous window, or of a window that is set aside.
+// Other windows are not kept.
 func (m *Model) adjustPrevious(p Part, tokens int64) {
 	l, id := m.Config.Limit(p.Bucket.Limit), asideID{p.Bucket, p.counted}
 	if !p.taken {
@@ -277,8 +284,8 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 	}
 }
 
-// reduceInherited refunds the estimate of a short window that has ended. That reduces only the overshoot that the current window has inherited
-// (reference/http-reservations.md).
+// reduceInherited refunds the estimate of a short window that has ended. That reduces only the
+// overshoot that the current window has inherited (reference/http-reservations.md).
 func (m *Model) reduceInherited(p Part, tokens int64) {
 	l, b := m.Config.Limit(p.Bucket.Limit), m.bucketOf(p)
 	if b == nil || p.counted != l.locationAt(m.Now) || b.Used+b.Margin == 0 {
@@ -289,7 +296,8 @@ func (m *Model) reduceInherited(p Part, tokens int64) {
 	wasEdited := !b.windowEditedAt.IsZero() && !l.ResetsBetween(b.windowEditedAt, m.Now)
 	isSimultaneous := m.Holds == nil && b.reducedAt.Equal(m.Now)
 	mayBeDropped := !l.ResetsBetween(b.writtenAt, m.Now) && (isSimultaneous || !l.ResetsBetween(m.startedAt, m.Now))
-	// An expiry in an earlier window could not reduce that window's own takes, which have been inherited since.
+	// An expiry in an earlier window could not reduce that window's own takes, which have been
+	// inherited since.
 	mayBeEarlier := l.ResetsBetween(p.Made, b.chargedAt) && !p.expiredFrom.IsZero() && l.ResetsBetween(p.expiredFrom, m.Now)
 	switch {
 	case wasEdited && m.Tolerates(InheritedRefund):
@@ -315,7 +323,8 @@ func (m *Model) eraseParts(id BucketID) {
 	}
 }
 
-// cancelDeferredRefund reports whether the refund of an expired part was still waiting for its limit to return, so that the estimate is still counted.
+// cancelDeferredRefund reports whether the refund of an expired part was still waiting for its
+// limit to return, so that the estimate is still counted.
 func (m *Model) cancelDeferredRefund(p Part) bool {
 	i := slices.IndexFunc(m.deferred, func(d deferred) bool {
 		return d.Bucket == p.Bucket && d.Made.Equal(p.Made) && d.tokens == -p.Estimate
@@ -326,7 +335,8 @@ func (m *Model) cancelDeferredRefund(p Part) bool {
 	return i >= 0
 }
 
-// expire gives back the estimates whose ttl has ended, and forgets the reservations that can no longer be settled.
+// expire gives back the estimates whose ttl has ended, and forgets the reservations that can no
+// longer be settled.
 func (m *Model) expire() {
 	for i, res := range m.Reservations {
 		if res.Expired || m.Now.Before(res.ExpiredBy) {

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Restore adds the quotas of another cluster's backup. The parameter earlier is the latest backup of that cluster that was restored before, or an
-// empty Model; only the difference counts. Both must have been advanced to m.Now.
+// Restore adds the quotas of another cluster's backup. The parameter earlier is the latest backup
+// of that cluster that was restored before, or an empty Model; only the difference counts. Both
+// must have been advanced to m.Now.
 func (m *Model) Restore(backup, earlier *Model) {
 	for _, theirs := range backup.Buckets() {
 		l, was := m.Config.Limit(theirs.Limit), Bucket{}
@@ -28,8 +29,8 @@ func (m *Model) Restore(backup, earlier *Model) {
 	}
 }
 
-// clearPartsBefore records that another cluster has reset a key. The reset also clears the estimates that this cluster had reserved before it, so
-// they are no longer refunded.
+// clearPartsBefore records that another cluster has reset a key. The reset also clears the
+// estimates that this cluster had reserved before it, so they are no longer refunded.
 func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 	for i, res := range m.Reservations {
 		parts := slices.Clone(res.Parts)
@@ -40,8 +41,8 @@ func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 	}
 }
 
-// RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
-// Buckets beyond max_buckets may be dropped.
+// RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that
+// are shorter than a minute. Buckets beyond max_buckets may be dropped.
 func (m *Model) RestoreIntoEmpty() {
 	for i, res := range m.Reservations {
 		m.Reservations[i].Parts = m.withPresentAmounts(res)
@@ -61,8 +62,8 @@ func (m *Model) RestoreIntoEmpty() {
 	}
 }
 
-// withPresentAmounts returns a copy of a reservation's parts, each of which counts the amount that its limit counts now. A restored cluster does not
-// know which amount a limit counted before an edit.
+// withPresentAmounts returns a copy of a reservation's parts, each of which counts the amount that
+// its limit counts now. A restored cluster does not know which amount a limit counted before an edit.
 func (m *Model) withPresentAmounts(res Reservation) []Part {
 	parts, ofGroup := slices.Clone(res.Parts), strings.Contains(res.ID, ".")
 	for i, p := range parts {

@@ -2,8 +2,8 @@ package model
 
 import "slices"
 
-// Vague returns the buckets whose usage the model no longer knows precisely because of a Limitation, but could learn by reading it from the real
-// nodes. They include overflow buckets.
+// Vague returns the buckets whose usage the model no longer knows precisely because of a
+// Limitation, but could learn by reading it from the real nodes. They include overflow buckets.
 func (m *Model) Vague() []*Bucket {
 	return slices.DeleteFunc(m.allBuckets(), func(b *Bucket) bool {
 		isNarrow := b.Margin <= 2*m.SizeOf(b).Rate.Tolerance() || m.Config.Limit(b.Limit).Sliding > 0 // the reported usage lacks the times of takes
@@ -17,8 +17,9 @@ func (m *Model) hasUnsureEstimate(b *Bucket) bool {
 	})
 }
 
-// Resume sets a bucket that Vague has returned to the usage that all real nodes report, so that later decisions are checked exactly again. It reports
-// false, and changes nothing, if the cause of the uncertainty persists.
+// Resume sets a bucket that Vague has returned to the usage that all real nodes report, so that
+// later decisions are checked exactly again. It reports false, and changes nothing, if the cause of
+// the uncertainty persists.
 func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	tolerance := m.SizeOf(b).Rate.Tolerance()
 	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance {
@@ -44,8 +45,9 @@ func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	return true
 }
 
-// mayStall reports whether a bucket may have yet to lose the refill that StopAll allows for. The log of strict limits also has the ordinary buckets of
-// a group's take, but not their clock. After a crash, such a bucket does not refill until the clock is back at the time of that take.
+// mayStall reports whether a bucket may have yet to lose the refill that StopAll allows for. The
+// log of strict limits also has the ordinary buckets of a group's take, but not their clock. After
+// a crash, such a bucket does not refill until the clock is back at the time of that take.
 func (m *Model) mayStall(b *Bucket) bool {
 	l := m.Config.Limit(b.Limit)
 	return m.Now.Before(m.stalled) && m.Config.HasStrict() && l.Rate > 0 && !l.Strict

@@ -14,12 +14,14 @@ type Wait struct {
 	Spread      time.Duration // the largest random delay that a response may add
 }
 
-// RetryAfter returns the wait that a rate_limited denial announces: the longest among the limits that deny it.
+// RetryAfter returns the wait that a rate_limited denial announces: the longest among the limits
+// that deny it.
 func (m *Model) RetryAfter(d Decision) Wait {
 	return m.longestWait(d, func(v Verdict) Lock { return m.LockAfter(d, v) })
 }
 
-// PredictedWait is RetryAfter for the API that shows a bucket's state, which adds no random delay and starts no lockout.
+// PredictedWait is RetryAfter for the API that shows a bucket's state, which adds no random delay
+// and starts no lockout.
 func (m *Model) PredictedWait(d Decision) Wait {
 	w := m.longestWait(d, func(v Verdict) Lock { return v.Lock })
 	w.Spread = 0
@@ -98,7 +100,8 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 	return least, min(most, Never-slack) + slack
 }
 
-// untilFits returns the time until a request fits into a bucket with this usage, by refill, new windows and the end of overrides.
+// untilFits returns the time until a request fits into a bucket with this usage, by refill, new
+// windows and the end of overrides.
 func (m *Model) untilFits(v Verdict, used int64) time.Duration {
 	wait := m.untilFitsAtSize(v, used)
 	if v.Limit.Sized || !m.overrideEndsWithin(&v.Bucket, wait) {

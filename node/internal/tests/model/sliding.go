@@ -5,12 +5,14 @@ import (
 	"time"
 )
 
-// A sliding window is modeled as an exact log of takes. A take certainly counts for one window, and certainly does not after 33/32 of one.
-// That span is the documented behavior, so it is not a Limitation.
+// A sliding window is modeled as an exact log of takes. A take certainly counts for one window, and
+// certainly does not after 33/32 of one. That span is the documented behavior, so it is not a
+// Limitation.
 //
-// Bucket.Used and Bucket.Margin hold a token bucket that refills one capacity per window. That bucket repays debts, and takes over if an edit gives
-// the limit a refill rate instead. While the takes stay within the capacity, its usage never exceeds the log's, so the model consults it only while
-// Bucket.mayOwe is set.
+// Bucket.Used and Bucket.Margin hold a token bucket that refills one capacity per window. That
+// bucket repays debts, and takes over if an edit gives the limit a refill rate instead. While the
+// takes stay within the capacity, its usage never exceeds the log's, so the model consults it only
+// while Bucket.mayOwe is set.
 
 // slidingRetryMargin is the most that a sliding window adds to Retry-After.
 const slidingRetryMargin = 60 * time.Millisecond
@@ -36,7 +38,8 @@ func (b *Bucket) editLog(edit func(*loggedTake)) {
 	}
 }
 
-// slidingRate returns the rate at which a sliding window repays a debt. It is 0 for an unlimited capacity, which has no debts.
+// slidingRate returns the rate at which a sliding window repays a debt. It is 0 for an unlimited
+// capacity, which has no debts.
 func slidingRate(capacity int64, window time.Duration) Rate {
 	if capacity == Unlimited {
 		return 0
@@ -58,7 +61,8 @@ func (m *Model) logged(b *Bucket) (least, most int64) {
 	return least, most
 }
 
-// Visible returns a copy of a bucket whose Used and Margin are those that a client sees. That differs from b only for a sliding window.
+// Visible returns a copy of a bucket whose Used and Margin are those that a client sees. That
+// differs from b only for a sliding window.
 func (m *Model) Visible(b *Bucket) Bucket {
 	visible := *b
 	if m.Config.Limit(b.Limit).Sliding == 0 {
@@ -72,7 +76,8 @@ func (m *Model) Visible(b *Bucket) Bucket {
 	return visible
 }
 
-// logTake records a take or a charge, in units of Token. It does nothing unless the limit is a sliding window.
+// logTake records a take or a charge, in units of Token. It does nothing unless the limit is a
+// sliding window.
 func (m *Model) logTake(b *Bucket, least, most int64) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == 0 || most == 0 {
@@ -84,7 +89,8 @@ func (m *Model) logTake(b *Bucket, least, most int64) {
 	b.mayOwe = b.mayOwe || logged > m.SizeOf(b).Capacity*Token
 }
 
-// slide moves the takes that have left the window at m.Now to b.left. The parameter passed is the time since the last call.
+// slide moves the takes that have left the window at m.Now to b.left. The parameter passed is the
+// time since the last call.
 func (m *Model) slide(b *Bucket, passed time.Duration) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == 0 {
@@ -99,7 +105,8 @@ func (m *Model) slide(b *Bucket, passed time.Duration) {
 	b.mayOwe = b.mayOwe && b.Used+b.Margin > 0
 }
 
-// undoNewest removes usage from the log, starting with the newest take. The parameters least and most bound the amount, in units of Token.
+// undoNewest removes usage from the log, starting with the newest take. The parameters least and
+// most bound the amount, in units of Token.
 func (b *Bucket) undoNewest(least, most int64) {
 	b.log = slices.Clone(b.log)
 	for i := len(b.log) - 1; i >= 0; i-- {
@@ -122,7 +129,8 @@ func (m *Model) chargeSliding(b *Bucket, amount int64) {
 	m.reach(SlidingDebt, b.Used > m.SizeOf(b).Capacity*Token)
 }
 
-// refundSliding returns an amount to the take that was made at the given time, if that take is still in the window.
+// refundSliding returns an amount to the take that was made at the given time, if that take is
+// still in the window.
 func (m *Model) refundSliding(b *Bucket, window time.Duration, amount int64, made time.Time) {
 	var own loggedTake // the sum of the takes at that time
 	for _, t := range b.log {
@@ -138,7 +146,8 @@ func (m *Model) refundSliding(b *Bucket, window time.Duration, amount int64, mad
 	if !m.Now.Before(own.countsUntil(window)) {
 		certain = 0
 	}
-	// Real nodes keep one sum per time slice (cell), so a refund above what is left of the take may reduce other takes in that slice.
+	// Real nodes keep one sum per time slice (cell), so a refund above what is left of the take may
+	// reduce other takes in that slice.
 	fromMost := certain
 	fromLeast := amount
 	rest := amount - certain
@@ -155,14 +164,16 @@ func (m *Model) refundSliding(b *Bucket, window time.Duration, amount int64, mad
 	b.written, b.credited = true, true
 }
 
-// adaptLog applies an edit of a bucket's limit. The parameter was is the length of its sliding window before the edit, or 0.
+// adaptLog applies an edit of a bucket's limit. The parameter was is the length of its sliding
+// window before the edit, or 0.
 func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	window := m.Config.Limit(b.Limit).Sliding
 	if window == was {
 		return
 	}
 	m.reach(SlidingEdited, b.Used > 0 || was > 0 && len(b.log) > 0)
-	// A take that had left the old window may count in a longer one, because a snapshot can still have it.
+	// A take that had left the old window may count in a longer one, because a snapshot can still
+	// have it.
 	b.log = slices.Concat(b.left, b.log)
 	b.left = nil
 	b.mayOwe = true
@@ -174,8 +185,9 @@ func (m *Model) adaptLog(b *Bucket, was time.Duration) {
 	})
 }
 
-// keepOnlyDebt adapts Bucket.Used when the capacity or length of a sliding window changes. The log already has the takes, so Used keeps only the
-// debt, which is the usage above the former capacity. If the parameter certain is false, the margin also allows for all of the usage being kept.
+// keepOnlyDebt adapts Bucket.Used when the capacity or length of a sliding window changes. The log
+// already has the takes, so Used keeps only the debt, which is the usage above the former capacity.
+// If the parameter certain is false, the margin also allows for all of the usage being kept.
 func (m *Model) keepOnlyDebt(b *Bucket, former int64, certain bool) {
 	least, most := max(0, b.Used-b.Margin-former*Token), b.Used+b.Margin
 	if certain {
@@ -187,8 +199,8 @@ func (m *Model) keepOnlyDebt(b *Bucket, former int64, certain bool) {
 // setBounds sets Used and Margin to cover the range between the two given bounds.
 func (b *Bucket) setBounds(least, most int64) { b.Used, b.Margin = (least+most)/2, (most-least+1)/2 }
 
-// LoseTake records that a crash has lost the last take of a sliding window. The parameter without is the bucket in a copy of the model that never had
-// the take.
+// LoseTake records that a crash has lost the last take of a sliding window. The parameter without
+// is the bucket in a copy of the model that never had the take.
 func (b *Bucket) LoseTake(without *Bucket) {
 	b.Used = without.Used
 	b.Margin = max(b.Margin, without.Margin)
@@ -196,7 +208,8 @@ func (b *Bucket) LoseTake(without *Bucket) {
 	b.log, b.left = without.log, without.left
 }
 
-// resumeSliding continues an Unknown sliding window from its usage. The times of the takes are not known, so they may leave at any moment.
+// resumeSliding continues an Unknown sliding window from its usage. The times of the takes are not
+// known, so they may leave at any moment.
 func (m *Model) resumeSliding(b *Bucket, used int64) {
 	b.log = nil
 	b.Used = used
@@ -209,8 +222,8 @@ func (m *Model) resumeSliding(b *Bucket, used int64) {
 	}
 }
 
-// waitForSliding is waitForTokens for a sliding window. It gives no bounds if the usage is Unknown, if an override ends during the wait, or if the
-// takes of one request exceed the capacity together.
+// waitForSliding is waitForTokens for a sliding window. It gives no bounds if the usage is Unknown,
+// if an override ends during the wait, or if the takes of one request exceed the capacity together.
 func (m *Model) waitForSliding(v Verdict) (least, most time.Duration) {
 	b := m.buckets[v.Bucket.BucketID]
 	if v.Bucket.Unknown {
@@ -232,8 +245,8 @@ func (m *Model) waitForSliding(v Verdict) (least, most time.Duration) {
 	return least, most
 }
 
-// untilSlides returns bounds on the time until enough takes have left the window, and enough debt is repaid, for the parameter need, in units of
-// Token, to fit.
+// untilSlides returns bounds on the time until enough takes have left the window, and enough debt
+// is repaid, for the parameter need, in units of Token, to fit.
 func (m *Model) untilSlides(v Verdict, need int64) (least, most time.Duration) {
 	b, room := v.Bucket, v.Capacity*Token-need
 	if room < 0 {
@@ -257,7 +270,8 @@ func (m *Model) untilSlides(v Verdict, need int64) (least, most time.Duration) {
 	return least, most + slidingRetryMargin
 }
 
-// tallySliding records, for test coverage, which situations (see Feature) a decision on sliding windows has reached.
+// tallySliding records, for test coverage, which situations (see Feature) a decision on sliding
+// windows has reached.
 func (m *Model) tallySliding(d Decision) {
 	for _, v := range d.Verdicts {
 		if v.Limit.Sliding == 0 || v.Exempt {

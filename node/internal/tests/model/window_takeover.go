@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// Windows are identified by the second in which they start. After an edit, a window still takes over the usage of another window that started in the
-// same minute, in two cases: it had already begun when that usage was set aside, or the key has a top-up. Top-ups identify their window only by the
-// minute.
+// Windows are identified by the second in which they start. After an edit, a window still takes
+// over the usage of another window that started in the same minute, in two cases: it had already
+// begun when that usage was set aside, or the key has a top-up. Top-ups identify their window only
+// by the minute.
 
 // byMinute returns p with the start of its window rounded down to the minute.
 func (p location) byMinute() location {
@@ -23,8 +24,8 @@ type replacedWindow struct {
 	keepsPrevious  bool
 }
 
-// keepForRevert sets a copy of a bucket aside if its window continues a longer one. A revert brings back the usage of all keys, including those that were
-// first used after the edit.
+// keepForRevert sets a copy of a bucket aside if its window continues a longer one. A revert brings
+// back the usage of all keys, including those that were first used after the edit.
 func (m *Model) keepForRevert(b *Bucket) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.locationAt(m.Now)}
@@ -39,7 +40,8 @@ func (m *Model) keepForRevert(b *Bucket) {
 	}
 }
 
-// takeOver moves usage that is set aside, with its estimates, into the present windows that take it over.
+// takeOver moves usage that is set aside, with its estimates, into the present windows that take it
+// over.
 func (m *Model) takeOver() {
 	for id, a := range m.aside {
 		l := m.Config.Limit(id.Limit)
@@ -69,7 +71,8 @@ func (m *Model) takesOver(l Limit, id asideID, a aside) bool {
 	return m.granted(id.BucketID, to) > 0 || m.Now.Before(a.ends) && !a.editedAt.Before(time.Unix(to.window, 0))
 }
 
-// moveParts updates the open reservations whose estimates were in some set-aside usage, after another window has taken over that usage.
+// moveParts updates the open reservations whose estimates were in some set-aside usage, after
+// another window has taken over that usage.
 func (m *Model) moveParts(from asideID, to location) {
 	move := func(p *Part) {
 		if (asideID{p.Bucket, p.counted}) == from {

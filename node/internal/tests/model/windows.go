@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Length returns the length of the limit's fixed window. It is 0 for calendar windows of a day or longer, and for limits without a fixed window.
+// Length returns the length of the limit's fixed window. It is 0 for calendar windows of a day or
+// longer, and for limits without a fixed window.
 func (l Limit) Length() time.Duration {
 	if days, err := strconv.Atoi(strings.TrimSuffix(l.Window, "d")); err == nil {
 		return time.Duration(days) * 24 * time.Hour
@@ -17,10 +18,12 @@ func (l Limit) Length() time.Duration {
 	return map[string]time.Duration{"second": time.Second, "minute": time.Minute, "hour": time.Hour}[l.Window]
 }
 
-// Carries reports whether the window is shorter than a minute. Usage above the capacity then counts in the next windows.
+// Carries reports whether the window is shorter than a minute. Usage above the capacity then counts
+// in the next windows.
 func (l Limit) Carries() bool { return 0 < l.Length() && l.Length() < time.Minute }
 
-// UsesRefillClock reports whether the limit has a refill rate, a sliding window, or a fixed window that is shorter than a minute.
+// UsesRefillClock reports whether the limit has a refill rate, a sliding window, or a fixed window
+// that is shorter than a minute.
 func (l Limit) UsesRefillClock() bool { return l.Rate > 0 || l.Sliding > 0 || l.Carries() }
 
 // KeepsPrevious reports whether the limit is a quota with a window of a day or longer.
@@ -31,7 +34,8 @@ func (l Limit) KeepsPrevious() bool {
 // lastOfPrevious returns the last second of the window before the one that contains t.
 func (l Limit) lastOfPrevious(t time.Time) time.Time { return time.Unix(l.windowAt(t)-1, 0) }
 
-// windowEnd returns the end of a quota's window that contains t, or the zero time for limits whose usage never ends with a window.
+// windowEnd returns the end of a quota's window that contains t, or the zero time for limits whose
+// usage never ends with a window.
 func (l Limit) windowEnd(t time.Time) time.Time {
 	start := time.Unix(l.windowAt(t), 0)
 	switch {
@@ -44,7 +48,8 @@ func (l Limit) windowEnd(t time.Time) time.Time {
 	return time.Unix(l.windowAt(start.AddDate(0, 0, days).Add(2*time.Hour)), 0)
 }
 
-// windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit that never resets.
+// windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit
+// that never resets.
 func (l Limit) windowAt(t time.Time) int64 {
 	if length := l.Length(); length > 0 {
 		epoch := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -108,8 +113,9 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 	}
 }
 
-// lapse discards the usage and the estimates of a window below a day that ends by the given time, unless a top-up or an earlier edit keeps them. A
-// longer window with the same start does not get them back.
+// lapse discards the usage and the estimates of a window below a day that ends by the given time,
+// unless a top-up or an earlier edit keeps them. A longer window with the same start does not get
+// them back.
 func (m *Model) lapse(b *Bucket, by time.Time) {
 	l := m.Config.Limit(b.Limit)
 	_, isAside := m.aside[asideID{b.BucketID, l.locationAt(m.Now)}]
@@ -120,13 +126,14 @@ func (m *Model) lapse(b *Bucket, by time.Time) {
 	}
 }
 
-// perWindow returns how much usage the end of a short window clears. With a capacity of 0, that is one token.
+// perWindow returns how much usage the end of a short window clears. With a capacity of 0, that is
+// one token.
 func (m *Model) perWindow(b *Bucket) int64 {
 	return min(max(1, m.SizeOf(b).Capacity), 1_000_000) * Token
 }
 
-// MayMissErasure records that a node is disconnected from its running peers. If they erase a customer meanwhile, the node may bring back that
-// customer's usage of a short window.
+// MayMissErasure records that a node is disconnected from its running peers. If they erase a
+// customer meanwhile, the node may bring back that customer's usage of a short window.
 func (m *Model) MayMissErasure() {
 	for _, b := range m.buckets {
 		if m.Config.Limit(b.Limit).Carries() && b.mayReturn > 0 && m.WasErased(b) && m.Tolerates(MissedErasure) {

@@ -241,7 +241,8 @@ func TestRestoreReportsWhatItCannotUse(t *testing.T) {
 	}
 }
 
-// An upload may outlast the server's read timeout and exceed its bound for bodies. Only one transfer runs at a time.
+// An upload may outlast the server's read timeout and exceed its bound for bodies. Only one
+// transfer runs at a time.
 func TestASlowAndLargeUpload(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()

@@ -25,8 +25,8 @@ func TestANodeReportsWhatItsJournalHasLost(t *testing.T) {
 	edit := func(change func([]byte) []byte) func(string) error {
 		return func(path string) error { return editFile(path, change) }
 	}
-	// rollBack simulates running an older release. That release deletes the journal file after a snapshot, and saves the clock file without the fields
-	// that it does not know.
+	// rollBack simulates running an older release. That release deletes the journal file after a
+	// snapshot, and saves the clock file without the fields that it does not know.
 	rollBack := func(path string) error {
 		return errors.Join(os.Remove(path), editFile(filepath.Join(path, "..", "..", "clock"), func(b []byte) []byte {
 			return bytes.ReplaceAll(b, []byte(`,"manifest":true`), nil)

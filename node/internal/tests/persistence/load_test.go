@@ -49,7 +49,8 @@ func (s *trickle) Get(ctx context.Context, keys []persist.Entry, each func(persi
 	})
 }
 
-// loadStory has a stopped node that has saved 7 tokens for each of loadKeys keys, on its disk and in a shared store.
+// loadStory has a stopped node that has saved 7 tokens for each of loadKeys keys, on its disk and
+// in a shared store.
 type loadStory struct {
 	*harness.Operator
 	own, shared *trickle

@@ -48,7 +48,8 @@ func newStoreUser(t *testing.T, net *memnet.Network, i int, shared persist.Store
 // sidecarCustomers is how many customers the non-voter serves before it stops.
 const sidecarCustomers = 20
 
-// nonVoterStop describes the circumstances in which a non-voter stops, and whether it then skips its final snapshot.
+// nonVoterStop describes the circumstances in which a non-voter stops, and whether it then skips
+// its final snapshot.
 type nonVoterStop struct {
 	configure func(peer *config.Config)
 	before    func(peer, sidecar storeUser) // runs before the sidecar gets its requests
@@ -56,7 +57,8 @@ type nonVoterStop struct {
 	skips     bool
 }
 
-// In each case, a non-voter serves requests and stops at once. A new cluster must then find them in the store.
+// In each case, a non-voter serves requests and stops at once. A new cluster must then find them in
+// the store.
 func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 	harness.LongStory(t)
 	seeds.SkipSlow(t)
@@ -136,7 +138,8 @@ func (c nonVoterStop) run(t *testing.T, net *memnet.Network) {
 	}
 }
 
-// A stopping non-voter asks a voter to save its data. Between regions, that call can arrive before the data, which waits for the next gossip round.
+// A stopping non-voter asks a voter to save its data. Between regions, that call can arrive before
+// the data, which waits for the next gossip round.
 func TestPartitionDuringTheStopOfANonVoterLosesNothing(t *testing.T) {
 	seeds.SkipSlow(t)
 	for cut := 25 * time.Millisecond; cut < 500*time.Millisecond; cut += 50 * time.Millisecond {

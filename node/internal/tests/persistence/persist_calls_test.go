@@ -16,7 +16,8 @@ import (
 
 const kvAllows = 1200 // the calls that Cloudflare KV allows in five minutes
 
-// callers starts count nodes that share a KV server. They try to save snapshots more often than their budget of KV calls allows.
+// callers starts count nodes that share a KV server. They try to save snapshots more often than
+// their budget of KV calls allows.
 func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, server *kv.Server) {
 	server = kv.New(kv.Config{Quota: kvAllows})
 	for i := range count {
@@ -42,8 +43,8 @@ type restartPattern struct {
 	which func(n int) []int // returns the nodes to restart in round n
 }
 
-// Four nodes want to call KV more often than their budget allows, and restart in various patterns, with or without their disks. No five-minute period
-// may have more calls than Cloudflare allows.
+// Four nodes want to call KV more often than their budget allows, and restart in various patterns,
+// with or without their disks. No five-minute period may have more calls than Cloudflare allows.
 func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, story := range []restartPattern{
@@ -63,7 +64,8 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 	}
 }
 
-// run restarts four busy nodes in this pattern for six minutes, and checks how often they call KV. If wiped is true, they lose their disks.
+// run restarts four busy nodes in this pattern for six minutes, and checks how often they call KV.
+// If wiped is true, they lose their disks.
 func (p restartPattern) run(t *testing.T, net *memnet.Network, wiped bool) {
 	ms, server := callers(t, net, 4)
 	time.Sleep(2 * time.Minute) // let each node save up a burst of calls
@@ -100,8 +102,8 @@ func (p restartPattern) run(t *testing.T, net *memnet.Network, wiped bool) {
 	}
 }
 
-// Many nodes lose their disks and restart at once. Each may use only its share of the budget of KV calls during its restore. Together they read
-// everything, and exchange it by gossip.
+// Many nodes lose their disks and restart at once. Each may use only its share of the budget of KV
+// calls during its restore. Together they read everything, and exchange it by gossip.
 func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -147,7 +149,8 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 	})
 }
 
-// countUnrestored returns how many of the buckets "key-0" to "key-N", where N is keys-1, do not have want tokens taken, summed over all nodes.
+// countUnrestored returns how many of the buckets "key-0" to "key-N", where N is keys-1, do not
+// have want tokens taken, summed over all nodes.
 func countUnrestored(ms []*lagging, keys int, want int64) (lost int) {
 	for _, m := range ms {
 		for k := range keys {
@@ -159,7 +162,8 @@ func countUnrestored(ms []*lagging, keys int, want int64) (lost int) {
 	return lost
 }
 
-// Parts.Hears is true for the process that another member is currently running, even during a partition. It is false for all other writer IDs.
+// Parts.Hears is true for the process that another member is currently running, even during a
+// partition. It is false for all other writer IDs.
 func TestWhoIsHeard(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
@@ -185,8 +189,9 @@ func TestWhoIsHeard(t *testing.T) {
 	})
 }
 
-// A node that is cut off keeps reading the shared store for two minutes after its start. The store also holds the refill clock of the other side. The
-// node must not adopt that clock's progress, or it would refill more than its own share.
+// A node that is cut off keeps reading the shared store for two minutes after its start. The store
+// also holds the refill clock of the other side. The node must not adopt that clock's progress, or
+// it would refill more than its own share.
 func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

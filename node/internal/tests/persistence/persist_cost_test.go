@@ -26,7 +26,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// To compare releases, copy this file into a checkout of each. It must therefore use only helpers that release db8ef44 has.
+// To compare releases, copy this file into a checkout of each. It must therefore use only helpers
+// that release db8ef44 has.
 
 var (
 	costFor     = flag.Duration("cost.for", 0, "virtual time for which TestSnapshotCost measures each load; 0: the default of the load")
@@ -41,7 +42,8 @@ const (
 	costBucket = "version: 1\nlimits: [{name: api, key: org, capacity: 100, refill_rate: 60/m}]\nkeys: {org: {header: X-Org}}"
 )
 
-// TestSnapshotCost logs what snapshots cost in KV and on disk, and how old they get. Run it with OPENCLAW_LONG=1 and -v. All times are virtual.
+// TestSnapshotCost logs what snapshots cost in KV and on disk, and how old they get. Run it with
+// OPENCLAW_LONG=1 and -v. All times are virtual.
 func TestSnapshotCost(t *testing.T) {
 	if !seeds.Long() {
 		t.Skip("it simulates hours; run it with OPENCLAW_LONG=1")
@@ -53,7 +55,8 @@ func TestSnapshotCost(t *testing.T) {
 		c := startMetered(t, net, costQuota)
 		defer c.stop()
 		c.fill(*costKeys)
-		// A chain on disk lasts 64 minutes, and the fill shortens the first at random. So many minutes include two rewrites in either case.
+		// A chain on disk lasts 64 minutes, and the fill shortens the first at random. So many
+		// minutes include two rewrites in either case.
 		c.measure(time.Minute, 132*time.Minute, func() { c.takeRandom(*costTakes, *costKeys) })
 		c.restoreFromKV()
 	})
@@ -209,7 +212,8 @@ func (c *metered) takeRandom(count, keys int) {
 	}
 }
 
-// reserveRandom makes count reservations, and settles those of four calls ago. It returns the open ones.
+// reserveRandom makes count reservations, and settles those of four calls ago. It returns the open
+// ones.
 func (c *metered) reserveRandom(open []string, count, keys int) []string {
 	for range count {
 		r, err := c.ms[c.rng.IntN(len(c.ms))].Reserve("api", costKey(c.rng.IntN(keys)), 100, time.Minute)
@@ -255,7 +259,8 @@ func (c *metered) costs() costs {
 	return now
 }
 
-// report logs the cluster's costs per minute since an earlier reading, and what KV holds now. It returns the new reading.
+// report logs the cluster's costs per minute since an earlier reading, and what KV holds now. It
+// returns the new reading.
 func (c *metered) report(label string, from costs) costs {
 	now, stored, size := c.costs(), c.server.Dump(), 0
 	for _, p := range stored {
@@ -268,7 +273,8 @@ func (c *metered) report(label string, from costs) costs {
 	return now
 }
 
-// measure calls load once a second. After the warm-up, it logs the costs of up to twelve periods, and of the whole run.
+// measure calls load once a second. After the warm-up, it logs the costs of up to twelve periods,
+// and of the whole run.
 func (c *metered) measure(warmUp, length time.Duration, load func()) {
 	play := func(d time.Duration) {
 		for range d / time.Second {
@@ -287,7 +293,8 @@ func (c *metered) measure(warmUp, length time.Duration, load func()) {
 	c.report("mean", first)
 }
 
-// restoreFromKV crashes all nodes, loses their disks, and checks that new nodes get all usage from KV within its call limit.
+// restoreFromKV crashes all nodes, loses their disks, and checks that new nodes get all usage from
+// KV within its call limit.
 func (c *metered) restoreFromKV() {
 	time.Sleep(5 * time.Second) // wait for gossip
 	for _, m := range c.ms {
@@ -328,8 +335,9 @@ func (c *metered) countWrong() (wrong int) {
 	return wrong
 }
 
-// snapshotAges logs the age of the last complete snapshot on 30 members with slow uploads. The table and the bandwidth are both small, which saves CPU
-// time: one node would need several intervals to upload the whole table.
+// snapshotAges logs the age of the last complete snapshot on 30 members with slow uploads. The
+// table and the bandwidth are both small, which saves CPU time: one node would need several
+// intervals to upload the whole table.
 func snapshotAges(t *testing.T, net *memnet.Network) {
 	const members, keys = 30, 10_000
 	c := newMetered(t, net, members, costQuota)
@@ -380,7 +388,8 @@ func (c *metered) slowStores(dir string) *config.Stores {
 	return &config.Stores{Primary: primary, Fallback: fallback, Shared: true}
 }
 
-// measureAges calls load once a second, and logs the greatest and the mean age of the nodes' last complete snapshots.
+// measureAges calls load once a second, and logs the greatest and the mean age of the nodes' last
+// complete snapshots.
 func (c *metered) measureAges(phase string, length time.Duration, load func()) {
 	var greatest, sum, samples time.Duration
 	before := c.costs()

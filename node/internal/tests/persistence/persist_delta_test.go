@@ -16,7 +16,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A bucket of calls refills in 100 s, and is then evicted. The plan slow makes a starting node unsure of that.
+// A bucket of calls refills in 100 s, and is then evicted. The plan slow makes a starting node
+// unsure of that.
 const returningKeys = `limits: [{name: calls, key: org, capacity: 100, refill_rate: 1/s, ttl: 30s}]
 plans: {slow: {calls: {capacity: 100, refill_rate: 1/d}}}`
 
@@ -45,7 +46,8 @@ func crashAll(nodes ...*harness.Operator) {
 	time.Sleep(5 * time.Second)
 }
 
-// expectTaken checks the takes in the slots of all keys' buckets, which unlike their level do not depend on the time.
+// expectTaken checks the takes in the slots of all keys' buckets, which unlike their level do not
+// depend on the time.
 func expectTaken(o *harness.Operator, want crdt.Milli) {
 	o.T.Helper()
 	for i := range deltaKeys {
@@ -71,7 +73,8 @@ func expectFull(o *harness.Operator) {
 	}
 }
 
-// One delta has a debt, and a later one the credit that has let the bucket expire. The keys return through the same node or another one.
+// One delta has a debt, and a later one the credit that has let the bucket expire. The keys return
+// through the same node or another one.
 func TestAKeyThatReturnsAfterItsEvictionIsRestoredExactly(t *testing.T) {
 	harness.LongStory(t)
 	seeds.SkipSlow(t)
@@ -115,7 +118,8 @@ func TestASlowerPlanDoesNotBringBackAnEvictedBucket(t *testing.T) {
 	})
 }
 
-// A node that has handed its segments over keeps its last copies in the shared store. Their keys expire, and return through the new owner.
+// A node that has handed its segments over keeps its last copies in the shared store. Their keys
+// expire, and return through the new owner.
 func TestTheCopyOfAFormerOwnerAddsNoUsage(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -149,7 +153,8 @@ func TestTheCopyOfAFormerOwnerAddsNoUsage(t *testing.T) {
 	})
 }
 
-// A node sends its refilled buckets to a new member, and is then cut off while the customers get a slower plan. Its stored copies predate the refill.
+// A node sends its refilled buckets to a new member, and is then cut off while the customers get a
+// slower plan. Its stored copies predate the refill.
 func TestAPeerSavesBucketsAgainAfterAChangeOfPlan(t *testing.T) {
 	harness.LongStory(t)
 	seeds.SkipSlow(t)

@@ -19,8 +19,9 @@ import (
 
 const lifetimeKeys = 200
 
-// The usage of a lifetime quota survives any period without a running node, in every store. The first release wrote KV keys that expire after 30
-// days, so a node that reads such keys writes them again without an expiry.
+// The usage of a lifetime quota survives any period without a running node, in every store. The
+// first release wrote KV keys that expire after 30 days, so a node that reads such keys writes them
+// again without an expiry.
 func TestALifetimeQuotaCountsAfterAYearWithoutNodes(t *testing.T) {
 	seeds.SkipSlow(t)
 	t.Run("on the disk", func(t *testing.T) {

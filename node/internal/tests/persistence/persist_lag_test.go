@@ -22,11 +22,13 @@ import (
 
 const (
 	kvShows = 60 * time.Second // how long KV serves stale data in these tests, also for keys that were absent
-	// The constant reads is the time from a node's start until KV shows all earlier writes and the node has read KV again.
+	// The constant reads is the time from a node's start until KV shows all earlier writes and the
+	// node has read KV again.
 	reads = kvShows + 15*time.Second + 10*time.Second
 )
 
-// lagging is a machine that saves its snapshots in an eventually consistent KV, and on its disk if it has one.
+// lagging is a machine that saves its snapshots in an eventually consistent KV, and on its disk if
+// it has one.
 type lagging struct {
 	*harness.Machine
 	kv   *kv.Server
@@ -96,8 +98,9 @@ func (m *lagging) taken(key string) (sum int64) {
 	return sum
 }
 
-// A node is killed right after a snapshot, so its next run sees KV as it was a minute earlier, which at first is empty. With its disk, the node has
-// all usage as soon as it is ready. Without it, the node has it once KV has caught up. Takes in the meantime count as well.
+// A node is killed right after a snapshot, so its next run sees KV as it was a minute earlier,
+// which at first is empty. With its disk, the node has all usage as soon as it is ready. Without
+// it, the node has it once KV has caught up. Takes in the meantime count as well.
 func TestARestartWithinTheLagOfKV(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, wiped := range []bool{false, true} {
@@ -109,7 +112,8 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 	}
 }
 
-// restartWithinLag crashes one node lives times shortly after a snapshot, and checks its usage after each start.
+// restartWithinLag crashes one node lives times shortly after a snapshot, and checks its usage
+// after each start.
 func restartWithinLag(t *testing.T, net *memnet.Network, wiped bool, lives int) {
 	server := kv.New(kv.Config{Lag: kvShows})
 	m := newLagging(t, net, 0, server)
@@ -149,8 +153,9 @@ func restartWithinLag(t *testing.T, net *memnet.Network, wiped bool, lives int) 
 	m.Stop()
 }
 
-// Nodes that share an eventually consistent KV take tokens, save snapshots, crash and restart at random, with or without their disks. Whatever all of
-// them had saved at some point must never be lost, although KV may need time to show it.
+// Nodes that share an eventually consistent KV take tokens, save snapshots, crash and restart at
+// random, with or without their disks. Whatever all of them had saved at some point must never be
+// lost, although KV may need time to show it.
 func TestWhatALaggingKVHoldsIsNeverLost(t *testing.T) {
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { lagStory(t, net, seed) })
@@ -252,8 +257,8 @@ func crashRunning(ms []*lagging, wiped bool) {
 	}
 }
 
-// storeAll waits for gossip, and makes all running nodes save a snapshot. If that succeeds, it raises floor to their usage of each key, which must
-// never be lost from then on.
+// storeAll waits for gossip, and makes all running nodes save a snapshot. If that succeeds, it
+// raises floor to their usage of each key, which must never be lost from then on.
 func storeAll(ms []*lagging, keys []string, floor map[string]int64) {
 	time.Sleep(2 * time.Second) // wait for gossip
 	var up []*lagging

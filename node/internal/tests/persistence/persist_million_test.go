@@ -17,8 +17,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// This test covers a full snapshot of many buckets, a snapshot of a few changed segments, and the restore, with files and with KV. With
-// OPENCLAW_LONG=1 it uses a million buckets, and -v prints the timings.
+// This test covers a full snapshot of many buckets, a snapshot of a few changed segments, and the
+// restore, with files and with KV. With OPENCLAW_LONG=1 it uses a million buckets, and -v prints
+// the timings.
 func TestAMillionBuckets(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, backend := range []string{config.BackendLocal, config.BackendCloudflare} {
@@ -96,8 +97,8 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 	}
 }
 
-// A node crashes when its chain has nearly as many deltas and bytes as it can have. With OPENCLAW_LONG=1 it has a million buckets, and -v prints the time
-// of the start.
+// A node crashes when its chain has nearly as many deltas and bytes as it can have. With
+// OPENCLAW_LONG=1 it has a million buckets, and -v prints the time of the start.
 func TestAStartWithTheLongestChain(t *testing.T) {
 	fixture.SkipIfShort(t)
 	const deltas = 380
@@ -148,8 +149,9 @@ func TestAStartWithTheLongestChain(t *testing.T) {
 	}
 }
 
-// A node with many buckets stops before its first periodic snapshot, and must have all of them after a restart. There are 100,000, or five million
-// with OPENCLAW_LONG=1, which needs 2 GB of memory. -v prints the timings.
+// A node with many buckets stops before its first periodic snapshot, and must have all of them
+// after a restart. There are 100,000, or five million with OPENCLAW_LONG=1, which needs 2 GB of
+// memory. -v prints the timings.
 func TestAStopKeepsAllBuckets(t *testing.T) {
 	fixture.SkipIfShort(t)
 	count := 100_000

@@ -66,8 +66,8 @@ func TestACrashLosesAtMostOneInterval(t *testing.T) {
 	})
 }
 
-// A config file that was changed while a lone node was down applies at once, even if its version is older. Usage is preserved, and the downtime is
-// refilled at the former rate.
+// A config file that was changed while a lone node was down applies at once, even if its version is
+// older. Usage is preserved, and the downtime is refilled at the former rate.
 func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	seeds.SkipSlow(t)
 	for name, version := range map[string]uint64{"newer": 2, "the same version": 1, "older": 0} {
@@ -101,8 +101,8 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 	}
 }
 
-// While a store hangs, the node is not ready and reports why, but answers Go calls. It then continues without the store, and still merges the store's
-// data when that arrives.
+// While a store hangs, the node is not ready and reports why, but answers Go calls. It then
+// continues without the store, and still merges the store's data when that arrives.
 func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		shared := fixture.NewSharedStore(t)
@@ -138,8 +138,8 @@ func TestAStoreThatHangsDelaysReadinessOnly(t *testing.T) {
 	})
 }
 
-// However the nodes of a cluster stop and start, the refill clock is never ahead of the wall clock. It does not fall behind either, even if all nodes
-// were down.
+// However the nodes of a cluster stop and start, the refill clock is never ahead of the wall clock.
+// It does not fall behind either, even if all nodes were down.
 func TestRestartsNeverRunAheadOfTheWall(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

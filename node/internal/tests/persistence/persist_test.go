@@ -25,7 +25,8 @@ import (
 
 const asideDir = "aside" // under the data directory
 
-// A snapshot that an operator requests contains all earlier takes, or returns an error that says why it does not.
+// A snapshot that an operator requests contains all earlier takes, or returns an error that says
+// why it does not.
 func TestASnapshotOnRequest(t *testing.T) {
 	began := time.Now().Truncate(time.Second)
 	c := fixture.Config(t)
@@ -51,7 +52,8 @@ func TestASnapshotOnRequest(t *testing.T) {
 	store.Err.Store(nil)
 }
 
-// Secrets appear nowhere that a user can see: not in the log of a node whose stores reject it, in its errors, or in its HTTP responses.
+// Secrets appear nowhere that a user can see: not in the log of a node whose stores reject it, in
+// its errors, or in its HTTP responses.
 func TestSecretsStayInside(t *testing.T) {
 	harness.LongStory(t)
 	seeds.SkipSlow(t)
@@ -91,7 +93,8 @@ func TestSecretsStayInside(t *testing.T) {
 	}
 }
 
-// A damaged segment, a segment in a newer format and a segment of another cluster are each kept, counted and logged. Everything else is restored.
+// A damaged segment, a segment in a newer format and a segment of another cluster are each kept,
+// counted and logged. Everything else is restored.
 func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		store := fixture.NewSharedStore(t)
@@ -153,7 +156,8 @@ func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 	})
 }
 
-// A node without a data directory or stores works, but keeps nothing across restarts, and logs that once.
+// A node without a data directory or stores works, but keeps nothing across restarts, and logs that
+// once.
 func TestANodeWithoutStoresKeepsNothing(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := harness.NewMachine(t, net, 0, "")

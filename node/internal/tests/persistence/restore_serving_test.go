@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// move runs a test on an old and a new cluster with one limit named api, first as an ordinary limit and then as a strict one. The old cluster has run
-// for longer than any lockout.
+// move runs a test on an old and a new cluster with one limit named api, first as an ordinary limit
+// and then as a strict one. The old cluster has run for longer than any lockout.
 func move(t *testing.T, settings string, story func(old *harness.Operator, nodes []*harness.Operator)) {
 	for _, strict := range []bool{false, true} {
 		if strict && testing.Short() {

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The copies of the guide to a standby cluster stay exact when both clusters have ended and forgotten the reservations that were open at the failover.
+// The copies of the guide to a standby cluster stay exact when both clusters have ended and
+// forgotten the reservations that were open at the failover.
 func TestFailbackAfterALongOutage(t *testing.T) {
 	tier.Full(t)
 	for _, strict := range []bool{false, true} {

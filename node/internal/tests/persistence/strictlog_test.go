@@ -90,7 +90,8 @@ func TestALogStaysInMemoryWithoutSnapshots(t *testing.T) {
 	})
 }
 
-// An older release replaces the snapshot that the log builds on, and saves the file "term" without the stamp at its end.
+// An older release replaces the snapshot that the log builds on, and saves the file "term" without
+// the stamp at its end.
 func TestAReplacedSnapshotIsAnErrorUnlessAnOlderReleaseHasRun(t *testing.T) {
 	for _, rolledBack := range []bool{false, true} {
 		t.Run(fmt.Sprint("rolledBack=", rolledBack), func(t *testing.T) {

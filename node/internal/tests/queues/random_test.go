@@ -22,7 +22,8 @@ const (
 	workloadTime                 = 60 * time.Second
 )
 
-// workload simulates workers that keep several models of one account busy, and a person who sends large requests with a high priority.
+// workload simulates workers that keep several models of one account busy, and a person who sends
+// large requests with a high priority.
 type workload struct {
 	*cluster
 	nodes   [3]atomic.Pointer[node.Node]
@@ -46,7 +47,8 @@ func (m *meter) take(cost int64) {
 	m.at, m.peak = time.Now(), max(m.peak, m.used)
 }
 
-// job does what a client does: it repeats a wait with one idempotency key, on the next node after each denial.
+// job does what a client does: it repeats a wait with one idempotency key, on the next node after
+// each denial.
 func (w *workload) job(on int, model string, cost int64, queue api.Queue) {
 	began := time.Now()
 	request := node.Request{Limit: "llm", Keys: map[string]string{"org": model}, Cost: cost}

@@ -37,7 +37,8 @@ func (p *provider) call(kind string, cost int64, waited time.Duration) {
 	p.used, p.served, p.waits[kind] = p.used+float64(cost), p.served+cost, append(p.waits[kind], waited)
 }
 
-// For a minute, one tenant has 200 workers, three send a small job every second, and one sends a large job every four seconds.
+// For a minute, one tenant has 200 workers, three send a small job every second, and one sends a
+// large job every four seconds.
 func TestTenantsShareAProvider(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for _, limit := range []string{"tokens", "strict-tokens"} {
@@ -78,7 +79,8 @@ func TestTenantsShareAProvider(t *testing.T) {
 	}
 }
 
-// Callers cancel and time out at random, while packets are lost, repeated and reordered, and nodes restart.
+// Callers cancel and time out at random, while packets are lost, repeated and reordered, and nodes
+// restart.
 func TestUsageEqualsTheGrantsThatCallersGot(t *testing.T) {
 	seeds.SkipSlow(t)
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {

@@ -15,8 +15,9 @@ import (
 	"github.com/openclaw/edge/node/rating"
 )
 
-// BenchmarkImportAndWithdraw imports votes over HTTP, including the snapshot, and then withdraws a rater who has cast one in 1,000 of them.
-// Meanwhile, another rater votes every millisecond, which includes a take.
+// BenchmarkImportAndWithdraw imports votes over HTTP, including the snapshot, and then withdraws a
+// rater who has cast one in 1,000 of them. Meanwhile, another rater votes every millisecond, which
+// includes a take.
 func BenchmarkImportAndWithdraw(b *testing.B) {
 	for _, size := range [][2]int{{100_000, 1000}, {1_000_000, 10_000}, {100_000, 100_000}, {1_000_000, 1_000_000}} {
 		b.Run(fmt.Sprintf("votes=%d/subjects=%d", size[0], size[1]), func(b *testing.B) {

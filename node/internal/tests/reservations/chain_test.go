@@ -18,8 +18,9 @@ const chainLimits = `limits:
 - {name: once, key: org, capacity: 1, window: lifetime}
 groups: {chat: [once, plan]}`
 
-// chainStories holds the steps of each test. A step is a request and its expected status, or "wait" and a duration, followed by the expected usage of
-// the three quotas. ID stands for the latest reservation.
+// chainStories holds the steps of each test. A step is a request and its expected status, or "wait"
+// and a duration, followed by the expected usage of the three quotas. ID stands for the latest
+// reservation.
 var chainStories = map[string][]string{
 	"takes": {"take/plan?tokens=90 200 90 0 0", "take/plan?tokens=30 200 100 20 0", "take/plan?tokens=61 429 100 20 0",
 		"take/plan?tokens=181 400 100 20 0", "take/plan?tokens=60 200 100 50 30", "take/plan?tokens=0 429 100 50 30"},

@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// After a partition, a node can receive the settled first part of a chain reservation (the head) before the other parts (the links), while it still
-// acts for their owner.
+// After a partition, a node can receive the settled first part of a chain reservation (the head)
+// before the other parts (the links), while it still acts for their owner.
 func TestAHeadWaitsForItsLinks(t *testing.T) {
 	const limits = `limits:
 - {name: trial, key: org, capacity: 10, window: lifetime, then: monthly}

@@ -42,8 +42,8 @@ type openCall struct {
 	ends time.Time
 }
 
-// Two gateways reserve tokens for calls that use up to 25 times their estimate. One node is cut off for a while, and another crashes. In the end, all
-// nodes must count exactly what was used.
+// Two gateways reserve tokens for calls that use up to 25 times their estimate. One node is cut off
+// for a while, and another crashes. In the end, all nodes must count exactly what was used.
 func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -87,7 +87,8 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 	})
 }
 
-// settleEnded settles each call that has ended on a random node. It returns the remaining calls, and the tokens that it has settled.
+// settleEnded settles each call that has ended on a random node. It returns the remaining calls,
+// and the tokens that it has settled.
 func settleEnded(ms []*harness.Machine, r *rand.Rand, open []openCall) (kept []openCall, total int64) {
 	kept = open[:0]
 	for _, c := range open {
@@ -101,7 +102,8 @@ func settleEnded(ms []*harness.Machine, r *rand.Rand, open []openCall) (kept []o
 	return kept, total
 }
 
-// A key that uses five times what it reserves is still held to its rate, because its debt is repaid first.
+// A key that uses five times what it reserves is still held to its rate, because its debt is repaid
+// first.
 func TestSettlementsAboveTheEstimateKeepToTheRate(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -128,7 +130,8 @@ func TestSettlementsAboveTheEstimateKeepToTheRate(t *testing.T) {
 	})
 }
 
-// A refund goes to the window that the estimate was taken from. Usage above the estimate counts in the current window.
+// A refund goes to the window that the estimate was taken from. Usage above the estimate counts in
+// the current window.
 func TestALateSettlementGivesNoNewQuota(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := quotaNodes(t, net, 1, crdt.Minute)[0]

@@ -1,2 +1,3 @@
-// Package reservations tests that reservations, settlements and refunds count exactly once, across crashes and partitions.
+// Package reservations tests that reservations, settlements and refunds count exactly once, across
+// crashes and partitions.
 package reservations

@@ -16,7 +16,8 @@ const estimateLimits = `limits:
 - {name: credits, key: org, capacity: 50, window: lifetime, then: overage, strict: %v}
 - {name: overage, key: org, capacity: 30, window: lifetime}`
 
-// estimateStories holds steps and what their responses must match. A1, A2 and so on stand for the reservations, in order.
+// estimateStories holds steps and what their responses must match. A1, A2 and so on stand for the
+// reservations, in order.
 var estimateStories = map[string][][2]string{
 	"the quick call is not billed for the slow one's estimate": {
 		{"reserve/plan/ann?cost=80"}, {"reserve/plan/ann?cost=80"},

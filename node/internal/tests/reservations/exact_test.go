@@ -67,7 +67,8 @@ func TestADuplicateRenewalHoldsNothing(t *testing.T) {
 	}
 }
 
-// Both sides of a partition refund the estimates, so the usage is briefly below zero when the partition heals.
+// Both sides of a partition refund the estimates, so the usage is briefly below zero when the
+// partition heals.
 func TestAQuotaIsExactDespiteTrafficDuringACorrection(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {

@@ -43,7 +43,8 @@ func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
 	return out.ID
 }
 
-// of returns a function that gives a call's usage of each limit. The amount of money is twice the number of tokens.
+// of returns a function that gives a call's usage of each limit. The amount of money is twice the
+// number of tokens.
 func of(tokens int64) func(l *limiter.Limit) (int64, error) {
 	return func(l *limiter.Limit) (int64, error) {
 		switch l.Amount {
@@ -66,8 +67,9 @@ type stream struct {
 	renews  bool // the last renewal got no response, and must be sent again
 }
 
-// Calls go to random nodes and renew their reservations while they run, through partitions and restarts. Responses get lost, and gateways crash. In
-// the end, all nodes must count exactly what was reported, and no call may still count as running.
+// Calls go to random nodes and renew their reservations while they run, through partitions and
+// restarts. Responses get lost, and gateways crash. In the end, all nodes must count exactly what
+// was reported, and no call may still count as running.
 func TestNoAmountIsLostAndNoCallLeaks(t *testing.T) {
 	seeds.SkipSlow(t)
 	seeds.Run(t, 7, func(t *testing.T, seed uint64) {
@@ -80,7 +82,8 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	ms := gatewayNodes(t, net, 3, 1_000_000)
 	total := int64(0)
 	var calls []*stream
-	// say runs do on a random node to report a call's usage, and reports whether the gateway got the response.
+	// say runs do on a random node to report a call's usage, and reports whether the gateway got
+	// the response.
 	say := func(c *stream, do func(m *harness.Machine) error) (answered bool) {
 		err := do(ms[rng.IntN(len(ms))])
 		var refusal *api.Refusal
@@ -145,7 +148,8 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	harness.StopAll(ms...)
 }
 
-// wantReported checks that every node counts total tokens and twice as much money, and that no call counts as running.
+// wantReported checks that every node counts total tokens and twice as much money, and that no call
+// counts as running.
 func wantReported(t *testing.T, ms []*harness.Machine, total int64) {
 	for _, m := range ms {
 		if got := usedTokens(m, "tokens"); got != float64(total) {

@@ -9,8 +9,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Many concurrent calls compete for a concurrency limit of eight. One node admits eight. Two nodes that have not yet seen each other's calls admit at
-// most twice as many, and then none until fewer than eight are running. The calls of a crashed gateway or node expire after their TTL.
+// Many concurrent calls compete for a concurrency limit of eight. One node admits eight. Two nodes
+// that have not yet seen each other's calls admit at most twice as many, and then none until fewer
+// than eight are running. The calls of a crashed gateway or node expire after their TTL.
 func TestCallsAtOnce(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

@@ -20,7 +20,8 @@ limits:
 
 const withStrictLimit = ordinaryLimits + "  - {name: meter, key: org, capacity: 1000, window: lifetime, strict: true}\n"
 
-// leaderFirst returns the leader of strict limits, or the first node if there is none, and the two other nodes.
+// leaderFirst returns the leader of strict limits, or the first node if there is none, and the two
+// other nodes.
 func leaderFirst(nodes []*harness.Operator) (leader, second, third *harness.Operator) {
 	i := max(0, slices.IndexFunc(nodes, func(n *harness.Operator) bool { here, _ := n.Coordinates(); return here }))
 	return nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]
@@ -33,7 +34,8 @@ type twoCalls struct {
 	used  float64 // of the limit tokens, in the end
 }
 
-// timeOfLast runs c.first on a node that has just been cut off, and returns how long c.last then takes on a follower.
+// timeOfLast runs c.first on a node that has just been cut off, and returns how long c.last then
+// takes on a follower.
 func (c twoCalls) timeOfLast(t *testing.T, yaml string, cutsLeader bool) (took time.Duration) {
 	harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
 		net.Default(memnet.Link{Delay: 10 * time.Millisecond})
@@ -97,7 +99,8 @@ func TestAStrictLimitDoesNotDelayOrdinaryRequests(t *testing.T) {
 	}
 }
 
-// A node that has no record of a reservation decides by its current config whether the leader has to apply the settlement.
+// A node that has no record of a reservation decides by its current config whether the leader has
+// to apply the settlement.
 func TestSettlementReachesTheLeaderIfTheLimitHasBecomeStrict(t *testing.T) {
 	edits := map[string]string{
 		"strict": strings.Replace(withStrictLimit, "counts: tokens", "counts: tokens, strict: true", 1),

@@ -17,7 +17,8 @@ const outageLimits = `limits:
   - {name: allowance, key: org, capacity: 100, window: lifetime, then: credits}
   - {name: credits, key: org, capacity: 1000, window: lifetime}`
 
-// afterLongOutage stops three nodes with open reservations for an hour, and has restart start them again. Each estimate must come back once.
+// afterLongOutage stops three nodes with open reservations for an hour, and has restart start them
+// again. Each estimate must come back once.
 func afterLongOutage(t *testing.T, restart func(net *memnet.Network, ms []*harness.Machine)) {
 	harness.Story(t, 3, outageLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		var ms []*harness.Machine

@@ -11,7 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// What does not fit into the overflow bucket of a chain's first quota is paid by the next quota, as it is for a key with its own bucket.
+// What does not fit into the overflow bucket of a chain's first quota is paid by the next quota, as
+// it is for a key with its own bucket.
 func TestAChainSpendsPastAnOverflowBucket(t *testing.T) {
 	harness.LongStory(t)
 	const limits = `limits: [{name: a, key: org, capacity: 50, window: month, counts: usd, max_buckets: 1, then: b},
@@ -52,7 +53,8 @@ func TestAChainSpendsPastAnOverflowBucket(t *testing.T) {
 	}
 }
 
-// The duplicate of a charge that exceeds the last quota's overflow bucket must not cancel usage in the key's own bucket.
+// The duplicate of a charge that exceeds the last quota's overflow bucket must not cancel usage in
+// the key's own bucket.
 func TestADuplicateOfAnOversizedChargeLeavesTheOwnBucketAlone(t *testing.T) {
 	const limits = `limits: [{name: a, key: org, capacity: 10, window: month, counts: usd, then: b},
   {name: b, key: org, capacity: 100, window: lifetime, counts: usd, max_buckets: 1}]
@@ -71,7 +73,8 @@ plans: {pro: {b: 100}}`
 	}
 }
 
-// The second take of the batch reaches the overflow bucket only because the first has used up the quota before it.
+// The second take of the batch reaches the overflow bucket only because the first has used up the
+// quota before it.
 func TestAnAtomicBatchSpendsPastAnOverflowBucket(t *testing.T) {
 	const limits = `limits: [{name: first, key: org, capacity: 40, window: month, then: a},
   {name: a, key: org, capacity: 50, window: month, max_buckets: 1, then: b},

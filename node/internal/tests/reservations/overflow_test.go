@@ -37,8 +37,9 @@ type crowded struct {
 	nodes []*harness.Operator
 }
 
-// withCrowded runs a test on three nodes. kind is the window or the refill rate of a, and more may define a limit b, which forms the group g
-// with a. Ann's overflow bucket starts with a usage of 10, which shows any refund that is too large.
+// withCrowded runs a test on three nodes. kind is the window or the refill rate of a, and more may
+// define a limit b, which forms the group g with a. Ann's overflow bucket starts with a usage of
+// 10, which shows any refund that is too large.
 func withCrowded(t *testing.T, kind, more string, play func(c crowded)) {
 	limits := fmt.Sprintf("limits: [{name: a, key: org, capacity: 100, counts: usd, max_buckets: 1, %s}, %s]\nplans: {pro: {a: 100}}", kind, more)
 	if more != "" {
@@ -204,7 +205,8 @@ func TestUnusedTokensReturnToTheOverflowBucket(t *testing.T) {
 	}
 }
 
-// chargeTwice makes the same charge on both sides of a partition, and calls meanwhile before it heals. Attempts in the same second share a record.
+// chargeTwice makes the same charge on both sides of a partition, and calls meanwhile before it
+// heals. Attempts in the same second share a record.
 func (c crowded) chargeTwice(usd int, apart time.Duration, meanwhile func()) {
 	c.isolateOwner(true)
 	for _, n := range c.nodes[:2] {

@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// Both sides of a partition refund the reservations that expire during it. Afterwards each refund must count once.
+// Both sides of a partition refund the reservations that expire during it. Afterwards each refund
+// must count once.
 func TestDoubleRefundsAreCorrectedDespiteAnOlderSurplus(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Story(t, 3, fixture.DailyPlans, func(net *memnet.Network, nodes []*harness.Operator) {

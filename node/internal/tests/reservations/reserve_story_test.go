@@ -63,7 +63,8 @@ func bears(t *testing.T, what string, want map[string]float64, ms ...*harness.Ma
 	}
 }
 
-// A reservation survives a crash of its node, and a crash of all nodes. Its settlement counts once, whenever it arrives.
+// A reservation survives a crash of its node, and a crash of all nodes. Its settlement counts once,
+// whenever it arrives.
 func TestAReservationOutlivesCrashes(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -99,8 +100,9 @@ func TestAReservationOutlivesCrashes(t *testing.T) {
 	})
 }
 
-// When a reservation's node is unreachable, has left or was removed, another node takes the reservation over. During a partition, each side has such
-// a node, and the settlement still counts once after the sides meet.
+// When a reservation's node is unreachable, has left or was removed, another node takes the
+// reservation over. During a partition, each side has such a node, and the settlement still counts
+// once after the sides meet.
 func TestAnotherNodeAnswersForWhoIsGone(t *testing.T) {
 	for _, forgotten := range []bool{false, true} {
 		t.Run(fmt.Sprint("forgotten=", forgotten), func(t *testing.T) {
@@ -149,8 +151,8 @@ func TestAnotherNodeAnswersForWhoIsGone(t *testing.T) {
 	}
 }
 
-// All nodes were down for longer than a reservation is remembered. An estimate that nobody has settled is still refunded exactly once, even if its
-// node starts after the others.
+// All nodes were down for longer than a reservation is remembered. An estimate that nobody has
+// settled is still refunded exactly once, even if its node starts after the others.
 func TestAnEstimateComesBackHoweverLate(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := quotaNodes(t, net, 3, crdt.Year)
@@ -172,8 +174,9 @@ func TestAnEstimateComesBackHoweverLate(t *testing.T) {
 	})
 }
 
-// A node was down for longer than a reservation is remembered, while the others kept running. Its disk still has an open estimate that another node
-// has already refunded. It must not be refunded again, even if two nodes were down.
+// A node was down for longer than a reservation is remembered, while the others kept running. Its
+// disk still has an open estimate that another node has already refunded. It must not be refunded
+// again, even if two nodes were down.
 func TestAnEstimateComesBackOnceThoughItsNodeWasAway(t *testing.T) {
 	fixture.SkipIfShort(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

@@ -125,12 +125,14 @@ func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
 	})
 }
 
-// A reset clears what the cluster holds at that time, which includes a restored estimate only if the restore came first.
+// A reset clears what the cluster holds at that time, which includes a restored estimate only if
+// the restore came first.
 func TestAResetAffectsOnlyTheEstimatesThatWereRestoredBeforeIt(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)
 	const limits = "limits: [{name: quota, key: org, capacity: 100000, window: lifetime, counts: tokens, strict: %v}]"
-	// The origin has used 3000, reserved 1500 and made a backup. The target has used 100. Each reset is followed by a take of 2000.
+	// The origin has used 3000, reserved 1500 and made a backup. The target has used 100. Each
+	// reset is followed by a take of 2000.
 	for steps, want := range map[string]float64{
 		"reset restore":                                     5000,
 		"reset restore settle":                              5020,

@@ -19,7 +19,8 @@ groups:
   chat: [a-tokens, slots]
 `
 
-// unreplicated is a reservation that only its owner has. The owner is cut off, and the first node has accepted a settlement with 202.
+// unreplicated is a reservation that only its owner has. The owner is cut off, and the first node
+// has accepted a settlement with 202.
 type unreplicated struct {
 	owner, first, second *harness.Operator
 	settle               string // the request
@@ -29,7 +30,8 @@ func withUnreplicated(t *testing.T, play func(t *testing.T, u unreplicated)) {
 	fixture.SkipIfShort(t)
 	for limit, usage := range map[string]string{"a-tokens": "used=30", "chat": "tokens=30"} {
 		t.Run(limit, func(t *testing.T) {
-			// Snapshots are turned off, because in some test runs a periodic one would save the reservation.
+			// Snapshots are turned off, because in some test runs a periodic one would save the
+			// reservation.
 			withLimits := func(c *config.Config) { *c = fixture.WithFile(t, *c, harness.AccountsFile(1, unreplicatedLimits)) }
 			harness.WithoutSnapshots(t, 3, withLimits, func(t *testing.T, ms []*harness.Machine) {
 				u := unreplicated{first: harness.NewOperator(ms[0]), second: harness.NewOperator(ms[1]), owner: harness.NewOperator(ms[2])}

@@ -17,7 +17,8 @@ const shadowLimits = `limits:
   - {name: once, key: org, capacity: 2, window: month, strict: true}
 groups: {both: [once, quota]}`
 
-// wantUsed checks the whole tokens that a bucket has used, on all nodes, once they have exchanged their changes.
+// wantUsed checks the whole tokens that a bucket has used, on all nodes, once they have exchanged
+// their changes.
 func wantUsed(nodes []*harness.Operator, bucket string, used int) {
 	nodes[0].T.Helper()
 	time.Sleep(time.Second)

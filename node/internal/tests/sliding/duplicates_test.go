@@ -8,7 +8,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// suspend holds back the packets from and to the first node, as SIGSTOP does. It calls meanwhile a second before the end.
+// suspend holds back the packets from and to the first node, as SIGSTOP does. It calls meanwhile a
+// second before the end.
 func (s *story) suspend(d time.Duration, meanwhile func()) {
 	link := func(delay time.Duration) {
 		for _, peer := range s.nodes[1:] {
@@ -70,7 +71,8 @@ func TestACreditWithAKeyCountsOnceAlthoughTwoNodesMakeIt(t *testing.T) {
 	}
 }
 
-// Both nodes that have made the credit also undo the duplicate, so one of them has to credit it once more.
+// Both nodes that have made the credit also undo the duplicate, so one of them has to credit it
+// once more.
 func TestACreditWithAKeyCountsOnceAlthoughTwoNodesCorrectIt(t *testing.T) {
 	for range 4 { // it depends on the order of packets
 		playOn(t, 3, false, func(s *story) {

@@ -46,7 +46,8 @@ func withBusyCluster(t *testing.T, set func(*config.Config), story func(c *busyC
 
 func busyKey(i int) string { return fmt.Sprintf("customer-%07d", i) }
 
-// load takes 40 times a second, from random keys on random ones of the given nodes. It returns the number of takes.
+// load takes 40 times a second, from random keys on random ones of the given nodes. It returns the
+// number of takes.
 func (c *busyCluster) load(lasts time.Duration, on ...*harness.Machine) (takes int) {
 	const gap = 25 * time.Millisecond
 	for range lasts / gap {
@@ -59,7 +60,8 @@ func (c *busyCluster) load(lasts time.Duration, on ...*harness.Machine) (takes i
 	return takes
 }
 
-// expectConverged checks that all nodes have the same cells, with all takes, and that no audit has repaired them.
+// expectConverged checks that all nodes have the same cells, with all takes, and that no audit has
+// repaired them.
 func (c *busyCluster) expectConverged() {
 	c.t.Helper()
 	time.Sleep(6 * time.Second)

@@ -12,7 +12,8 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The origin has used 3000 and reserved 1500, in one cell. After an hour, a reservation is too old to be restored.
+// The origin has used 3000 and reserved 1500, in one cell. After an hour, a reservation is too old
+// to be restored.
 func TestARestoredWindowCountsUsageAndNotExpiredEstimates(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)
@@ -44,8 +45,8 @@ func TestARestoredWindowCountsUsageAndNotExpiredEstimates(t *testing.T) {
 	}
 }
 
-// playRestore returns the node that has restored the last backup. A step with the suffix "-target" runs on the target, and any other on a node
-// of the origin that has not made the reservation.
+// playRestore returns the node that has restored the last backup. A step with the suffix "-target"
+// runs on the target, and any other on a node of the origin that has not made the reservation.
 func playRestore(steps []string, net *memnet.Network, origin []*harness.Operator, target *harness.Operator) (restored *harness.Operator) {
 	origin[0].OK("POST /v1/take/api/k?cost=3000")
 	_, id, _ := strings.Cut(origin[0].Want("POST /v1/reserve/api/k?cost=1500&ttl=10s", "^200 "), `{"id":"`)

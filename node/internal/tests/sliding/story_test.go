@@ -23,8 +23,8 @@ groups: {both: [api, once]}
 plans: {pro: {api: 20}, small: {api: 4}}
 `
 
-// margin is the tolerance for times. It is longer than a few ticks of the refill clock, and shorter than the resolution of the sliding window named api,
-// which is a 32nd of a minute.
+// margin is the tolerance for times. It is longer than a few ticks of the refill clock, and shorter
+// than the resolution of the sliding window named api, which is a 32nd of a minute.
 const margin = 300 * time.Millisecond
 
 // story is a cluster whose requests go to each node in turn.

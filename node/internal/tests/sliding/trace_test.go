@@ -28,8 +28,9 @@ type request struct {
 	key string
 }
 
-// burstyTrace returns 20 minutes of requests from 40 clients, in order of time. Each client alternates between pauses of 20 s on average,
-// and bursts of 45 requests on average, at 2 to 20 a second.
+// burstyTrace returns 20 minutes of requests from 40 clients, in order of time. Each client
+// alternates between pauses of 20 s on average, and bursts of 45 requests on average, at 2 to 20 a
+// second.
 func burstyTrace(seed uint64) (trace []request) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	around := func(mean time.Duration) time.Duration { return time.Duration(random.ExpFloat64() * float64(mean)) }
@@ -58,8 +59,8 @@ func (h history) before(r request, period time.Duration) int {
 	return len(times) - sort.Search(len(times), func(i int) bool { return r.at-times[i] < period })
 }
 
-// twoCounters returns the common approximation of a sliding window: the count of the current minute, plus that of the previous minute
-// weighted by the part of it that is still in the window.
+// twoCounters returns the common approximation of a sliding window: the count of the current
+// minute, plus that of the previous minute weighted by the part of it that is still in the window.
 func twoCounters() func(request) bool {
 	type counter struct {
 		key    string
@@ -98,8 +99,9 @@ func (u *run) record(r request, allowed bool) {
 	}
 }
 
-// rule is a rate-limiting algorithm under test. It is measured twice: on the whole trace (the field all), and, under separate keys, on only those
-// requests that an exact sliding log allows (the field lawful).
+// rule is a rate-limiting algorithm under test. It is measured twice: on the whole trace (the field
+// all), and, under separate keys, on only those requests that an exact sliding log allows (the
+// field lawful).
 type rule struct {
 	name        string
 	allows      func(request) bool

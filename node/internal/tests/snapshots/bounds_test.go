@@ -9,7 +9,8 @@ import (
 	"github.com/openclaw/edge/node"
 )
 
-// totals has the counts that only grow: the tokens taken from the limit "meter", and anonymous votes. Its keys are those of usages.
+// totals has the counts that only grow: the tokens taken from the limit "meter", and anonymous
+// votes. Its keys are those of usages.
 type totals map[string]int64
 
 // floor is what the shared stores had acknowledged at some time.
@@ -32,8 +33,9 @@ func readTotals(n *node.Node) totals {
 	return all
 }
 
-// snapshot asks each node for a snapshot, and records what the stores must restore from now on. A disk must have what its node had. The shared stores
-// must have what all nodes had, if all succeeded and agreed on the owners. It reports whether that is so.
+// snapshot asks each node for a snapshot, and records what the stores must restore from now on. A
+// disk must have what its node had. The shared stores must have what all nodes had, if all
+// succeeded and agreed on the owners. It reports whether that is so.
 func (s *history) snapshot() bool {
 	isComplete := s.isWhole()
 	var common totals
@@ -71,8 +73,9 @@ func (s *history) floorAt(at time.Time) totals {
 	return most
 }
 
-// checkBounds checks the promise that holds at every moment: the stores restore at least what they acknowledged, and at most what was used. A stale
-// read of the shared stores may lack only what was acknowledged within the lag.
+// checkBounds checks the promise that holds at every moment: the stores restore at least what they
+// acknowledged, and at most what was used. A stale read of the shared stores may lack only what was
+// acknowledged within the lag.
 func (s *history) checkBounds(h *host) {
 	names := []string{"the disk of " + h.Config.Node}
 	sets := [][]contents{{h.disk.newest()}}

@@ -21,7 +21,8 @@ const (
 	round   = 500 * time.Millisecond // of gossip; ticks and rounds are coarse to save CPU time
 	latency = 30 * time.Millisecond  // of each call of a store, so that requests arrive during a save
 
-	// rereadPause is a little longer than the interval at which a node that has just started reads the stores again.
+	// rereadPause is a little longer than the interval at which a node that has just started reads
+	// the stores again.
 	rereadPause = 17 * time.Second
 )
 
@@ -135,7 +136,8 @@ func (c *cluster) start(h *host) {
 	c.startedAt = time.Now()
 }
 
-// expectNoReportedLoss fails if a node has taken the effect of a crash or of a stale read for lost values.
+// expectNoReportedLoss fails if a node has taken the effect of a crash or of a stale read for lost
+// values.
 func (c *cluster) expectNoReportedLoss() {
 	for _, h := range c.hosts {
 		if strings.Contains(h.Log.String(), "lost values") {
@@ -163,12 +165,14 @@ func (c *cluster) running() []*host {
 	return slices.DeleteFunc(slices.Clone(c.hosts), func(h *host) bool { return h.process == nil })
 }
 
-// serving returns the hosts whose nodes have restored their data. A node without a majority still serves.
+// serving returns the hosts whose nodes have restored their data. A node without a majority still
+// serves.
 func (c *cluster) serving() []*host {
 	return slices.DeleteFunc(c.running(), func(h *host) bool { return !harness.PartsOf(h.Node).RestoredAll() })
 }
 
-// isWhole reports whether all nodes are ready and reach each other, so that they agree on the owner of each segment.
+// isWhole reports whether all nodes are ready and reach each other, so that they agree on the owner
+// of each segment.
 func (c *cluster) isWhole() bool {
 	if c.isCut || len(c.serving()) < len(c.hosts) {
 		return false
@@ -179,7 +183,8 @@ func (c *cluster) isWhole() bool {
 	})
 }
 
-// heal ends all faults and starts all nodes. It waits until they have read the newest stored values, and gossip has spread all changes.
+// heal ends all faults and starts all nodes. It waits until they have read the newest stored
+// values, and gossip has spread all changes.
 func (c *cluster) heal() {
 	c.net.HealAll()
 	c.isCut = false

@@ -8,15 +8,17 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// This file has all cases in which the stores may restore something else than whole segments of the same moment. Run the test with -v to see each one.
+// This file has all cases in which the stores may restore something else than whole segments of the
+// same moment. Run the test with -v to see each one.
 
 func isTokenBucket(name string) bool {
 	limit, _, _ := strings.Cut(name, "/")
 	return limit == "burst" || limit == "slow" || limit == "login"
 }
 
-// noteReplan is called before a node changes a customer's account. Only that node adjusts the customer's buckets to a new rate. noteReplan records the
-// buckets whose copies on other nodes may miss this adjustment, because the node lacks them or does not reach all others.
+// noteReplan is called before a node changes a customer's account. Only that node adjusts the
+// customer's buckets to a new rate. noteReplan records the buckets whose copies on other nodes may
+// miss this adjustment, because the node lacks them or does not reach all others.
 func (s *history) noteReplan(h *host, key string) {
 	s.accounts = append(s.accounts, key)
 	for _, limit := range plannedLimits {
@@ -30,7 +32,8 @@ func (s *history) noteReplan(h *host, key string) {
 	}
 }
 
-// noteLatePlans is called when a node loses its disk. Its next run may read a bucket long before the customer's plan, if one of the stores is stale or down.
+// noteLatePlans is called when a node loses its disk. Its next run may read a bucket long before
+// the customer's plan, if one of the stores is stale or down.
 func (s *history) noteLatePlans() {
 	for _, key := range s.accounts {
 		for _, limit := range plannedLimits {
@@ -41,8 +44,9 @@ func (s *history) noteLatePlans() {
 
 // isKnownDifference reports whether one writer's values may restore got instead of want.
 //
-// A snapshot refills the copy that it stores, and omits it if it has expired. It does not refill the bucket in memory. So a rate that arrives late applies
-// to the bucket in memory since its last use, but to the stored copy only since the snapshot.
+// A snapshot refills the copy that it stores, and omits it if it has expired. It does not refill
+// the bucket in memory. So a rate that arrives late applies to the bucket in memory since its last
+// use, but to the stored copy only since the snapshot.
 func (s *history) isKnownDifference(name string, want, got usage) bool {
 	if differsByProbeClock(name, want, got) {
 		return true
@@ -54,18 +58,20 @@ func (s *history) isKnownDifference(name string, want, got usage) bool {
 	return true
 }
 
-// differsByProbeClock reports whether two copies of a refilling bucket have the same takes, and differ by at most a millisecond of the fastest refill.
-// Stored times are whole milliseconds, so the refill clocks of two probes can be that far apart.
+// differsByProbeClock reports whether two copies of a refilling bucket have the same takes, and
+// differ by at most a millisecond of the fastest refill. Stored times are whole milliseconds, so
+// the refill clocks of two probes can be that far apart.
 func differsByProbeClock(name string, want, got usage) bool {
 	const refill = 10 // thousandths of a token
 	refills := isTokenBucket(name) || strings.HasPrefix(name, "sliding/")
 	return refills && got.slots == want.slots && max(got.Used-want.Used, want.Used-got.Used) <= refill
 }
 
-// dependsOnOldCopies reports whether the restored usage may change if the shared stores also have an older copy of a bucket. A former owner's copy stays
-// for as long as that node runs, and the owner's own older copy stays while a newer one is in the fallback store or under another part number. If the
-// bucket has been evicted or has got another rate since, the join counts the wrong refill for the older takes. The owner's newest values alone must still
-// restore the exact usage.
+// dependsOnOldCopies reports whether the restored usage may change if the shared stores also have
+// an older copy of a bucket. A former owner's copy stays for as long as that node runs, and the
+// owner's own older copy stays while a newer one is in the fallback store or under another part
+// number. If the bucket has been evicted or has got another rate since, the join counts the wrong
+// refill for the older takes. The owner's newest values alone must still restore the exact usage.
 func dependsOnOldCopies(name string) bool { return isTokenBucket(name) }
 
 func (s *history) noteKnown(why, name string, want, got usage) {
@@ -88,7 +94,8 @@ func (s *history) ownerOf(name string, whole contents) uint64 {
 	return 0
 }
 
-// withBucketsOf returns the stores without the buckets of other writers. It keeps only the newest copy of each segment of buckets.
+// withBucketsOf returns the stores without the buckets of other writers. It keeps only the newest
+// copy of each segment of buckets.
 func withBucketsOf(writer uint64, stores []contents) []contents {
 	kept := contents{}
 	for _, values := range stores {

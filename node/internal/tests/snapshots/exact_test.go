@@ -13,8 +13,9 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// checkExact compares what the stores restore with what whole segments of the same moment restore. It does so for one node's disk, and for the shared
-// stores. The probes get what readers will see after the lag, but start at once, because waiting would let refill hide differences.
+// checkExact compares what the stores restore with what whole segments of the same moment restore.
+// It does so for one node's disk, and for the shared stores. The probes get what readers will see
+// after the lag, but start at once, because waiting would let refill hide differences.
 func (s *history) checkExact() {
 	s.heal()
 	s.snapshotAtOnce()
@@ -46,7 +47,8 @@ type comparison struct {
 	isShared bool
 }
 
-// compare fails the history for each bucket or rating that differs, unless the difference is one of the known ones.
+// compare fails the history for each bucket or rating that differs, unless the difference is one of
+// the known ones.
 func (s *history) compare(c comparison) {
 	clocks, whole := clocksOf(slices.Concat(c.stored, []contents{c.whole})), maps.Clone(c.whole)
 	maps.Copy(whole, clocks)
@@ -73,7 +75,8 @@ func (s *history) compare(c comparison) {
 	}
 }
 
-// snapshotAtOnce makes all nodes save a snapshot while no virtual time passes, so that the stores and the nodes show the same moment.
+// snapshotAtOnce makes all nodes save a snapshot while no virtual time passes, so that the stores
+// and the nodes show the same moment.
 func (s *history) snapshotAtOnce() {
 	for range 60 {
 		synctest.Wait()
@@ -86,14 +89,16 @@ func (s *history) snapshotAtOnce() {
 	s.t.Fatal("the nodes cannot save a snapshot")
 }
 
-// mayRefundBeInFlight reports whether a reservation has just expired. Whole segments are no reference then: a record and its bucket come from
-// different nodes, of which only one may have the refund.
+// mayRefundBeInFlight reports whether a reservation has just expired. Whole segments are no
+// reference then: a record and its bucket come from different nodes, of which only one may have the
+// refund.
 func (s *history) mayRefundBeInFlight() bool {
 	const refundedWithin = 2 * time.Second // a deadline is rounded up to a second, which then has to end
 	return slices.ContainsFunc(s.expiries, func(at time.Time) bool { return time.Since(at) > 0 && time.Since(at) < refundedWithin+spread })
 }
 
-// wholeSegments packs all segments of a node, or those that it owns. It bypasses the node's snapshots and its tracking of changes.
+// wholeSegments packs all segments of a node, or those that it owns. It bypasses the node's
+// snapshots and its tracking of changes.
 func (h *host) wholeSegments(onlyOwned bool) contents {
 	parts := harness.PartsOf(h.Node)
 	state := replica.NewSegments(parts.Replicated())
@@ -135,8 +140,9 @@ func (c contents) add(prefix string, s *segment.Segment) error {
 // clockNode is the prefix of the node names in the segments that clocksOf returns.
 const clockNode = "clock-of-"
 
-// clocksOf returns an empty segment with the refill clock of each value. A node works out its downtime from all clocks that it reads, so two probes
-// refill for the same time only if both get these.
+// clocksOf returns an empty segment with the refill clock of each value. A node works out its
+// downtime from all clocks that it reads, so two probes refill for the same time only if both get
+// these.
 func clocksOf(stores []contents) contents {
 	clocks, seen := contents{}, map[string]bool{}
 	for _, values := range stores {

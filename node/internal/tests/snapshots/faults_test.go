@@ -37,7 +37,8 @@ func (s *history) restart(h *host) {
 	s.logf(h, "* started")
 }
 
-// buryDead completes the crash of each node that has died in a store operation. Sometimes the others crash with it. Then it checks the stores.
+// buryDead completes the crash of each node that has died in a store operation. Sometimes the
+// others crash with it. Then it checks the stores.
 func (s *history) buryDead() {
 	for _, h := range s.running() {
 		if h.process == nil || !h.process.isDead() {
@@ -85,8 +86,8 @@ func (s *history) partition(h *host) {
 	}
 }
 
-// startOutage makes a store fail for a while. It leaves a gap after the previous outage, in which a starting node can read all stores. Otherwise
-// heal would have to wait minutes for its next attempt.
+// startOutage makes a store fail for a while. It leaves a gap after the previous outage, in which a
+// starting node can read all stores. Otherwise heal would have to wait minutes for its next attempt.
 func (s *history) startOutage(h *host) {
 	if time.Since(s.outageEnd) < s.lag()+rereadPause {
 		return

@@ -13,10 +13,12 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Each history mixes requests to all kinds of limit with changes of accounts and limits, crashes, partitions and failing stores. See checkExact and
-// checkBounds for what must hold. OPENCLAW_LONG=1 plays 1,000 histories.
+// Each history mixes requests to all kinds of limit with changes of accounts and limits, crashes,
+// partitions and failing stores. See checkExact and checkBounds for what must hold. OPENCLAW_LONG=1
+// plays 1,000 histories.
 //
-// A seed determines the steps, but not the nodes' own random choices, such as the time of each snapshot. Use -count to repeat a seed that failed.
+// A seed determines the steps, but not the nodes' own random choices, such as the time of each
+// snapshot. Use -count to repeat a seed that failed.
 func TestStoresRestoreWhatWholeSegmentsWould(t *testing.T) {
 	harness.LongStory(t)
 	seeds.Run(t, 100, func(t *testing.T, seed uint64) {
@@ -78,8 +80,8 @@ func (s *history) play() {
 	}
 }
 
-// playPhase sends requests for some steps, and then checks the stores. On average, one step in disruptEvery has a disruption. With 0 none has, because
-// most disruptions end a chain of deltas.
+// playPhase sends requests for some steps, and then checks the stores. On average, one step in
+// disruptEvery has a disruption. With 0 none has, because most disruptions end a chain of deltas.
 func (s *history) playPhase(steps, disruptEvery int) {
 	for range steps {
 		s.step()

@@ -16,13 +16,16 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// In each history, callers take, reserve and settle on one to five nodes. Then all nodes end, one of them between two writes to a store, and most
-// histories lose all disks. The new nodes are compared with the callers' ledger:
+// In each history, callers take, reserve and settle on one to five nodes. Then all nodes end, one
+// of them between two writes to a store, and most histories lose all disks. The new nodes are
+// compared with the callers' ledger:
 //
 //   - As soon as a node is ready, it has all usage that was stored for longer than the store's lag.
-//   - Once the reservations have expired, it has all usage up to the last completed snapshot, and none that was not used.
+//   - Once the reservations have expired, it has all usage up to the last completed snapshot, and
+//     none that was not used.
 //
-// OPENCLAW_LONG=1 plays 1,000 histories. A seed does not determine the nodes' own random choices, so use -count to repeat one that failed.
+// OPENCLAW_LONG=1 plays 1,000 histories. A seed does not determine the nodes' own random choices,
+// so use -count to repeat one that failed.
 func TestRestoresMatchTheCallersLedger(t *testing.T) {
 	seeds.Run(t, 100, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -37,7 +40,8 @@ func TestRestoresMatchTheCallersLedger(t *testing.T) {
 
 const (
 	callTTL = 20 * time.Second
-	// spread is how long a change takes to reach the node that stores it. A settlement goes to the reservation's owner first.
+	// spread is how long a change takes to reach the node that stores it. A settlement goes to the
+	// reservation's owner first.
 	spread = 4 * round
 )
 
@@ -205,7 +209,8 @@ func (s *billing) storedAt(at time.Time) (upTo time.Time) {
 	return upTo.Add(-spread)
 }
 
-// disturb sometimes leaves values in the stores that only such events do: those of a former owner, or in the fallback store.
+// disturb sometimes leaves values in the stores that only such events do: those of a former owner,
+// or in the fallback store.
 func (s *billing) disturb() {
 	switch n := s.rng.IntN(8); {
 	case n < 2 && len(s.hosts) > 2:
@@ -271,7 +276,8 @@ func (s *billing) restoreAll() {
 				return false
 			}
 			wrong := s.compare(h, visible, false)
-			// Two disks, or two reads of KV, can be of different moments. A node may then repeat a refund, which is undone as soon as both are known.
+			// Two disks, or two reads of KV, can be of different moments. A node may then repeat a
+			// refund, which is undone as soon as both are known.
 			if len(wrong) > 0 && len(s.hosts) > 1 && (s.hasDisks || s.lag() > 0) {
 				time.Sleep(spread)
 				wrong = s.compare(h, visible, false)
@@ -298,7 +304,8 @@ func (s *billing) report(h *host, when string, wrong []string) {
 	}
 }
 
-// compare checks that a node has all usage from before a time. If isFinal, it also must have no other usage than the callers', and no slot in use.
+// compare checks that a node has all usage from before a time. If isFinal, it also must have no
+// other usage than the callers', and no slot in use.
 func (s *billing) compare(h *host, before time.Time, isFinal bool) (wrong []string) {
 	for _, c := range allCustomers() {
 		least, most := s.ledger.bounds(c, before)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// The limits of the ledger's histories. Their capacities are never reached, except that of the chain's first quota. No usage leaves its
-// window within a history.
+// The limits of the ledger's histories. Their capacities are never reached, except that of the
+// chain's first quota. No usage leaves its window within a history.
 const ledgerLimits = `limits:
   - {name: quota, key: org, capacity: 100000000, window: year, counts: tokens}
   - {name: bucket, key: org, capacity: 400000, refill_rate: 1/h, counts: tokens}
@@ -20,14 +20,16 @@ const ledgerLimits = `limits:
 groups: {group: [grouped, paired, slots]}
 `
 
-// A call reserves far more than it uses, and every customer has used still more before. So an estimate that is kept or refunded twice stands out.
+// A call reserves far more than it uses, and every customer has used still more before. So an
+// estimate that is kept or refunded twice stands out.
 const (
 	ledgerKeys = 6
 	usedBefore = 100000
 	estimate   = 4000
 )
 
-// targets are what callers name, with the accounts that they pay into. An account is the sum of the usage of some limits.
+// targets are what callers name, with the accounts that they pay into. An account is the sum of the
+// usage of some limits.
 var targets = map[string][][]string{
 	"quota": {{"quota"}}, "bucket": {{"bucket"}}, "sliding": {{"sliding"}}, "strict": {{"strict"}},
 	"allowance": {{"allowance", "credits"}}, "group": {{"grouped"}, {"paired"}},
@@ -40,7 +42,8 @@ type customer struct{ target, key string }
 
 func (c customer) String() string { return fmt.Sprint(c.target, "/", c.key) }
 
-// ledger is what the callers know of their own usage. It has nothing from the nodes but their responses.
+// ledger is what the callers know of their own usage. It has nothing from the nodes but their
+// responses.
 type ledger map[customer][]use
 
 // use is a take or a settlement.

@@ -11,7 +11,8 @@ const (
 	subjects  = 40  // of each kind of rating
 )
 
-// orgLimits are the limits whose key is org. Everything may happen to their usage. The usage of the limit "meter" only grows.
+// orgLimits are the limits whose key is org. Everything may happen to their usage. The usage of the
+// limit "meter" only grows.
 var orgLimits = []string{"burst", "slow", "minutely", "monthly", "sliding", "login", "prepaid", "calls"}
 
 // plannedLimits are the token buckets whose rates depend on the customer.
@@ -54,7 +55,8 @@ func (s settings) edited(rng *rand.Rand) settings {
 	return s
 }
 
-// file returns the config file, without its version and keys. Buckets of "burst" refill within seconds, and are evicted soon after.
+// file returns the config file, without its version and keys. Buckets of "burst" refill within
+// seconds, and are evicted soon after.
 func (s settings) file() string {
 	sliding := ""
 	if s.hasSliding {

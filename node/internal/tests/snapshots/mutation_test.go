@@ -12,8 +12,9 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// The histories prove something about deltas only if they write deltas of each family, and fail if one is missing. The fault is in KV, because each save
-// notices and replaces a value that a store without a lag has lost.
+// The histories prove something about deltas only if they write deltas of each family, and fail if
+// one is missing. The fault is in KV, because each save notices and replaces a value that a store
+// without a lag has lost.
 func TestDeletingADeltaTooEarlyFailsAHistory(t *testing.T) {
 	tier.Integration(t)
 	for _, family := range []string{"00", "s00", "v00"} {
@@ -42,7 +43,8 @@ func TestDeletingADeltaTooEarlyFailsAHistory(t *testing.T) {
 	}
 }
 
-// hasty is a store that deletes each delta of one family as soon as the next one is stored. Only one goroutine at a time may call Put.
+// hasty is a store that deletes each delta of one family as soon as the next one is stored. Only
+// one goroutine at a time may call Put.
 type hasty struct {
 	persist.Store
 	family   string // the name of the family's first segment

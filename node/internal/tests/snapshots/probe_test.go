@@ -34,8 +34,9 @@ func (u usage) equals(other usage) bool {
 // usages has the usage of each bucket, by "limit/key", and of each rating, by its subject.
 type usages map[string]usage
 
-// restore starts a new node without peers or a data directory for each set of stores, and returns what these nodes show. Their clocks all start at the
-// given time. A set is a primary store and an optional fallback.
+// restore starts a new node without peers or a data directory for each set of stores, and returns
+// what these nodes show. Their clocks all start at the given time. A set is a primary store and an
+// optional fallback.
 func (c *cluster) restore(at time.Time, sets ...[]contents) (found []usages) {
 	cfg := c.configure(harness.NewMachine(c.t, nil, 0, "").Config)
 	cfg.Node = "probe"

@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/rating"
 )
 
-// request sends one random request to a node. A node may deny or reject any of them, for example during a partition.
+// request sends one random request to a node. A node may deny or reject any of them, for example
+// during a partition.
 func (s *history) request(h *host) {
 	key, limit, cost := org(s.rng.IntN(s.rng.IntN(customers)+1)), pick(s.rng, orgLimits...), int64(1+s.rng.IntN(12))
 	if s.rng.IntN(3) == 0 {
@@ -63,7 +64,8 @@ func (s *history) countVote(h *host, subject string) {
 	}
 }
 
-// changeAccount changes the plan, the overrides or the balance of a random customer, whose buckets have often been evicted.
+// changeAccount changes the plan, the overrides or the balance of a random customer, whose buckets
+// have often been evicted.
 func (s *history) changeAccount(h *host) {
 	key := org(s.rng.IntN(customers))
 	s.noteReplan(h, key)

@@ -11,8 +11,9 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// Pods without disks follow each other. After a long outage, one saves an expired reservation without refunding it, in values that nobody updates.
-// The next one refunds it, and the last one reads the values of both.
+// Pods without disks follow each other. After a long outage, one saves an expired reservation
+// without refunding it, in values that nobody updates. The next one refunds it, and the last one
+// reads the values of both.
 func TestASecondRestoreDoesNotRepeatAStrictRefund(t *testing.T) {
 	for _, uptime := range []time.Duration{30 * time.Second, 3 * time.Minute, 290 * time.Second, 8 * time.Minute} {
 		t.Run(uptime.String(), func(t *testing.T) {

@@ -18,8 +18,8 @@ const firstDelta = 32768
 // contents is what a store holds, by key.
 type contents map[string]persist.Value
 
-// memory is a store's data. With a lag it behaves like KV: each read of each key may show any state of the last lag, and versions are not
-// compared. Without one it behaves like Redis or a disk.
+// memory is a store's data. With a lag it behaves like KV: each read of each key may show any state
+// of the last lag, and versions are not compared. Without one it behaves like Redis or a disk.
 type memory struct {
 	name string
 	lag  time.Duration
@@ -163,8 +163,8 @@ func (c connection) travel() bool {
 	return !c.from.isDead() && !c.store.isDown()
 }
 
-// change applies values in random order, so a crash leaves any subset of them. In an outage, a call either fails, or applies some values and
-// loses its response.
+// change applies values in random order, so a crash leaves any subset of them. In an outage, a call
+// either fails, or applies some values and loses its response.
 func (c connection) change(op string, values []persist.Value) error {
 	responds := c.travel()
 	m := c.store

@@ -1,4 +1,5 @@
-// Package uploads tests that imports and restores stay within a node's memory. The tests measure the process's heap, so none runs in parallel.
+// Package uploads tests that imports and restores stay within a node's memory. The tests measure
+// the process's heap, so none runs in parallel.
 package uploads
 
 import (

@@ -103,7 +103,8 @@ func TestEstimatesCauseNoEvents(t *testing.T) {
 	})
 }
 
-// The node that sends events learns of the settlement at once, but the reservation's owner refunds only after it has detected the partition.
+// The node that sends events learns of the settlement at once, but the reservation's owner refunds
+// only after it has detected the partition.
 func TestAPendingRefundCausesNoEvents(t *testing.T) {
 	play(t, 2, monthly, func(c *config.Config) { c.Lease = 30 * time.Second }, func(w *world) {
 		var ids []string

@@ -105,7 +105,8 @@ type world struct {
 	machines []*harness.Machine
 }
 
-// play runs a test on a cluster. It begins at midnight on the first of a month, unless set changes WallAhead.
+// play runs a test on a cluster. It begins at midnight on the first of a month, unless set changes
+// WallAhead.
 func play(t *testing.T, count int, yaml string, set func(*config.Config), story func(w *world)) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		w := &world{receiver: &receiver{t: t, ids: map[string]string{}}, net: net}

@@ -29,7 +29,8 @@ const (
 // The nodes run only on these days of each month, because idle virtual time costs CPU time.
 var billingDays = []int{1, 11, 21}
 
-// With the config of the guide to metered plans, every decision, invoice and balance equals the ledger, and each low balance sells one pack.
+// With the config of the guide to metered plans, every decision, invoice and balance equals the
+// ledger, and each low balance sells one pack.
 func TestAYearOfMeteredPlans(t *testing.T) {
 	tier.Full(t)
 	if testing.Short() {
@@ -103,7 +104,8 @@ func (y *year) count(what string) int {
 	return y.counts[what]
 }
 
-// RoundTrip is the webhook receiver. It sells a pack for each new warning about credits, and sometimes fails before the top-up.
+// RoundTrip is the webhook receiver. It sells a pack for each new warning about credits, and
+// sometimes fails before the top-up.
 func (y *year) RoundTrip(r *http.Request) (*http.Response, error) {
 	var event struct {
 		Type string
@@ -165,7 +167,8 @@ func (y *year) step(act func(*customer)) {
 	time.Sleep(gossipTime)
 }
 
-// fault crashes, stops or isolates a node for some seconds, most often the coordinator. The node gets no more requests on that day.
+// fault crashes, stops or isolates a node for some seconds, most often the coordinator. The node
+// gets no more requests on that day.
 func (y *year) fault() {
 	time.Sleep(faultAfter)
 	victim := y.random.IntN(len(y.machines))

@@ -80,7 +80,8 @@ func (c *customer) send(request string, id ...string) reply {
 	return reply{}
 }
 
-// request sends a take, reservation or charge, and returns its cost, or 0 if the ledger expects a denial.
+// request sends a take, reservation or charge, and returns its cost, or 0 if the ledger expects a
+// denial.
 func (c *customer) request(operation, parameters string) (cost int64, id string) {
 	cost = 1 + c.random.Int64N(c.maxCost)
 	allowed := c.fits(cost) || operation == "charge"
@@ -150,8 +151,8 @@ func (c *customer) reset(quota int) {
 	c.used[quota] = 0
 }
 
-// meetFault sends requests at about the time of the day's fault. Those that change an ordinary quota come just after it, because a node that crashes
-// loses the changes that it has not gossiped yet.
+// meetFault sends requests at about the time of the day's fault. Those that change an ordinary
+// quota come just after it, because a node that crashes loses the changes that it has not gossiped yet.
 func (c *customer) meetFault() {
 	afterFault := time.After(faultAfter + time.Millisecond)
 	time.Sleep(time.Duration(c.random.Int64N(int64(faultAfter))))

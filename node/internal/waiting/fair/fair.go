@@ -1,8 +1,10 @@
-// Package fair orders requests by priority, and gives the tenants of one priority equal shares of the cost. It has no clock, lock or goroutine.
+// Package fair orders requests by priority, and gives the tenants of one priority equal shares of
+// the cost. It has no clock, lock or goroutine.
 //
-// It uses self-clocked fair queueing. Each tenant has a counter. The next turn goes to the tenant with the smallest sum of its counter and
-// the cost of its first item. That sum becomes the tenant's counter, and the starting counter of new tenants. An operation takes logarithmic
-// time in the number of tenants.
+// It uses self-clocked fair queueing. Each tenant has a counter. The next turn goes to the tenant
+// with the smallest sum of its counter and the cost of its first item. That sum becomes the
+// tenant's counter, and the starting counter of new tenants. An operation takes logarithmic time in
+// the number of tenants.
 package fair
 
 import (
@@ -50,7 +52,8 @@ type tenant[T any] struct {
 
 func (t *tenant[T]) finish() int64 { return t.counter + t.items[0].Cost }
 
-// Push adds an item, or returns false if its tenant has too many. An item that was popped earlier regains its original position at the front.
+// Push adds an item, or returns false if its tenant has too many. An item that was popped earlier
+// regains its original position at the front.
 func (q *Queue[T]) Push(it *Item[T]) bool {
 	l := &q.levels[it.Priority]
 	switch t := l.byName[it.Tenant]; {
@@ -84,7 +87,8 @@ func (q *Queue[T]) First() *Item[T] {
 	return nil
 }
 
-// Lead returns how far the first item is from its turn: the total cost that competing queues may be served before it. The queue must not be empty.
+// Lead returns how far the first item is from its turn: the total cost that competing queues may be
+// served before it. The queue must not be empty.
 func (q *Queue[T]) Lead() int64 {
 	it := q.First()
 	if it.turn != 0 {
@@ -108,8 +112,9 @@ func (q *Queue[T]) Compare(rival *Queue[T]) int {
 	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(q.Lead(), rival.Lead()), cmp.Compare(a.Arrival, b.Arrival))
 }
 
-// Advance records that a competing queue has served an item with the given priority. lead is what that queue's Lead method returned for the item. This
-// gives the tenants of all competing queues equal shares.
+// Advance records that a competing queue has served an item with the given priority. lead is what
+// that queue's Lead method returned for the item. This gives the tenants of all competing queues
+// equal shares.
 func (q *Queue[T]) Advance(priority int, lead int64) {
 	if it := q.First(); it != nil && it.Priority == priority {
 		q.levels[priority].counter += min(lead, q.Lead()) // capped, so that a queue that cannot use its turn does not accumulate credit
