@@ -200,6 +200,6 @@ func (l *life) repeatFirstStep() {
 func (l *life) recoverDirectory() {
 	l.Run("mv production lost")
 	l.deploy(l.steps("operations/deploy.md", "Recover a lost directory", 1)[0])
-	l.Run("diff -r -x init.json -x install.sh -x 'ca.key*' -x '*~' lost production && rm -r lost") // firstRelease leaves backups on the monitor
+	l.Run("diff -r -x init.json -x install.sh -x deploy.sh -x 'ca.key*' -x '*~' lost production && rm -r lost") // firstRelease leaves backups on the monitor
 	l.replaceCA()
 }

@@ -353,8 +353,8 @@ func TestDeployRejectsTyposAndEditsThatInitHasNotSeen(t *testing.T) {
 	if out := deploy("--skip b"); strings.Contains(out, "@b") || strings.Contains(out, "prometheus") {
 		t.Error("a skipped machine, or monitoring, was deployed:", out)
 	}
-	contains(t, run(t, Options{Monitor: "m"}).Text, "alerts to m.", "This replaces")
-	run(t, Options{})
+	contains(t, run(t, Options{Monitor: "m", NewCA: true}).Text, "alerts to m.", "This replaces")
+	contains(t, run(t, Options{}).Text, "No file has changed")
 	contains(t, deploy(""), "root@m sh /etc/prometheus/.new/install.sh alerts\n")
 	put(t, "monitoring/prometheus.yml", "bogus: [")
 	contains(t, deploy(""), "prometheus.yml has changed")

@@ -83,7 +83,8 @@ func (g *generator) scripts() error {
 	for _, n := range g.recipients() {
 		g.writeInstall(n.Host, nodeFiles(n, g.Config), !slices.Contains(g.Nodes, n))
 	}
-	g.writeInstall(monitoringDir, g.monitoringFiles(), false)
+	monitoring := g.monitoringFiles()
+	g.writeInstall(monitoringDir, monitoring, false)
 	g.Removed = slices.DeleteFunc(slices.Concat(g.before.Removed, without(g.before.Nodes, g.Nodes)), func(n node) bool {
 		return indexOf(g.Nodes, n.Host) >= 0 || !g.awaitsStop(n)
 	})
@@ -92,7 +93,7 @@ func (g *generator) scripts() error {
 		files = append(append(files, nodeFiles(n, g.Config)...), n.file(installFile))
 	}
 	if g.Monitor != "" {
-		files = append(files, g.monitoringFiles()...)
+		files = append(files, monitoring...)
 	}
 	g.dir.write(deployFile, fill(deployScript, map[string][]string{
 		"NODES": hosts(g.Nodes), "REMOVED": hosts(g.Removed), "MONITOR": {g.Monitor}, "DIGESTS": g.digests(files),
