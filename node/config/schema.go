@@ -145,7 +145,7 @@ type kvSchema struct {
 	AccountID   at[string] `yaml:"account_id" doc:"Cloudflare account ID. Required for Workers KV."`
 	NamespaceID at[string] `yaml:"namespace_id" doc:"Workers KV namespace ID. Use one namespace per cluster. Required for Workers KV."`
 	TokenEnv    at[string] `yaml:"token_env" doc:"Environment variable that holds a Cloudflare API token with the permission Workers KV Storage: Edit. Required for Workers KV."`
-	BaseURL     at[string] `yaml:"base_url" unset:"the Cloudflare API" doc:"Base URL of the Cloudflare API, for access through a proxy."`
+	BaseURL     at[string] `yaml:"base_url" unset:"the Cloudflare API" doc:"Base URL of the Cloudflare API, for access through a proxy. It includes the path, as in https://proxy.example/client/v4."`
 }
 
 type redisSchema struct {
