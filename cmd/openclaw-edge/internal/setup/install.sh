@@ -41,6 +41,7 @@ keys() { tr -d '\0' <"$1/gossip.key" | sed 's/#.*//' | grep -oE '[A-Za-z0-9+/_-]
 tokens() { sed -n "s/^$2=//p" "$1/environment" | tail -n 1 | tr -d "\"' \r" | tr , '\n' | grep .; }
 systemctl() { command systemctl "$@" 9<&-; } # a service must not inherit the lock
 is_running() { openclaw-edge health >/dev/null 2>&1; }
+is_running_or_stopped() { [ "$(systemctl is-active openclaw-edge)" != active ] || is_running; }
 is_ready() { openclaw-edge health --ready >/dev/null 2>&1; }
 # objects COMMAND prints each JSON object of its output on one line.
 objects() { openclaw-edge "$1" -o json 2>/dev/null | tr -d ' \n' | tr '}' '\n'; }
@@ -274,8 +275,7 @@ if [ "$remaining" ] && [ -e "$etc/$marker" ] && has "$remaining" "$(tokens "$etc
 fi
 changes=$(list_changes)
 if [ "$action" != alerts ] && { [ -e "$etc/$marker" ] || [ -e "$etc/$revision" ]; }; then
-	[ "$(systemctl is-active openclaw-edge)" != active ] || within 10 is_running ||
-		refuse "the node runs, but does not respond to openclaw-edge health."
+	within 10 is_running_or_stopped || refuse "the node runs, but does not respond to openclaw-edge health."
 	if is_running; then running=yes; fi
 fi
 check_origin

@@ -18,7 +18,8 @@ import (
 var machinePrograms = map[string]string{
 	"chgrp": "",
 	"sleep": "",
-	"systemctl": `case $1 in is-active | reset-failed) exit;; show) exec cat $MACHINE/started;; enable) [ ! -e $MACHINE/running ] || exit 0;; esac
+	"systemctl": `case $1 in is-active) [ ! -e $MACHINE/is-active ] || sh $MACHINE/is-active; exit;; esac
+		case $1 in reset-failed) exit;; show) exec cat $MACHINE/started;; enable) [ ! -e $MACHINE/running ] || exit 0;; esac
 		echo "$1" >>$MACHINE/log; rm -f $MACHINE/running
 		case $1 in enable | start | restart) ! grep -q broken $MACHINE/etc/environment $MACHINE/etc/edge.yaml && cp $MACHINE/etc/edge.yaml $MACHINE/running;; esac`,
 	"openclaw-edge": `case $1 in
@@ -109,6 +110,15 @@ func TestAFirstStartCanBeRepeatedButNotFromAnotherDirectory(t *testing.T) {
 	m.follow(other, "overwrite", "another directory", "")
 	must(t, os.Remove(m.root+"/etc/"+revisionFile)) // as an earlier release leaves it
 	m.follow(other, "overwrite", "another directory", "")
+}
+
+func TestANodeThatIsStoppingIsNotTakenForAHungOne(t *testing.T) {
+	m, all := started(t)
+	must(t, os.Remove(m.root+"/running"))
+	m.write("is-active", "echo active")
+	m.follow(all, "", "does not respond", "")
+	m.write("is-active", "echo active; rm $0")
+	m.follow(all, "", "", "enable")
 }
 
 func TestAnOutdatedCopyOfTheDirectoryIsRefused(t *testing.T) {
