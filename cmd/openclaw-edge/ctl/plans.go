@@ -250,7 +250,8 @@ func (c *planListCmd) Run(s *session) error {
 			return err
 		}
 		for i := range page.Customers {
-			switch customer := &page.Customers[i]; {
+			customer := &page.Customers[i]
+			switch {
 			case s.csv:
 				rows.add(customer.Customer, asCSV.Encode(customer))
 				hasOrphans = hasOrphans || customer.Orphaned

@@ -182,11 +182,9 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		}
 	}
 	isNew := here.entry == nil || l.Stale(&here.Bucket)
-	isBilled := here.entry == nil && l.Window != crdt.NoWindow && in.Taken.N > int64(crdt.Token) && s.CaughtUp()
-	if isBilled {
-		here = s.createForUsage(here.shard, l, key)
-	} else if here.entry == nil && (in.Taken.Opened || l.Sliding > 0 && s.CaughtUp()) {
-		here = s.create(here.shard, l, key, Copy)
+	isBilled := false
+	if here.entry == nil {
+		here, isBilled = s.createForSlot(here, l, key, in.Taken)
 	}
 	known := false
 	if here.entry != nil {
@@ -213,6 +211,18 @@ func (c *Collection) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (
 		s.resave(here)
 	}
 	return here.id(), learnt, nil
+}
+
+// createForSlot adds the bucket of a slot that this node does not hold, unless the slot is to be
+// ignored. isBilled reports whether the slot has more than one token of a quota. See joinTaken.
+func (s *Store) createForSlot(missing row, l *Limit, key string, t *crdt.Taken) (created row, isBilled bool) {
+	switch {
+	case l.Window != crdt.NoWindow && t.N > int64(crdt.Token) && s.CaughtUp():
+		return s.createForUsage(missing.shard, l, key), true
+	case t.Opened || l.Sliding > 0 && s.CaughtUp():
+		return s.create(missing.shard, l, key, Copy), false
+	}
+	return missing, false
 }
 
 // skipSlot returns the result for a slot that a starting node does not merge, because its own copy

@@ -128,7 +128,8 @@ func (o *operator) change() string {
 		return slices.Contains(o.changed, kind) || issues && slices.Contains(o.changed, "CA")
 	})
 	kind := kinds[o.random.IntN(len(kinds))]
-	switch step := o.step[kind]; kind {
+	step := o.step[kind]
+	switch kind {
 	case "limit":
 		o.version++
 		o.edit("edge.yaml", fmt.Sprintf("sed -i 's/^version: [0-9]*/version: %d/; s/^    capacity: [0-9]*/    capacity: 10%[1]d/' $file", o.version))

@@ -50,7 +50,8 @@ func (g *generator) certificates() error {
 			return err
 		}
 		for _, ca := range t.all {
-			if text := base64.StdEncoding.EncodeToString(ca.Raw); cert.CheckSignatureFrom(ca) == nil {
+			if cert.CheckSignatureFrom(ca) == nil {
+				text := base64.StdEncoding.EncodeToString(ca.Raw)
 				g.issuers[n.Host] = text[len(text)-48:]
 			}
 		}
