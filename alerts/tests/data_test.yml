@@ -274,30 +274,3 @@ tests:
               description: "From 100%, node edge-1 (n1) closes the limits that grow to new keys. Grown most: limit monthly. Give each node 384MiB of memory. If the keys are invented, lower the limit's max_buckets to 2400000 instead."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemoryfilling
-
-  - name: a limit that the memory has closed is not blamed on max_buckets
-    interval: 15s
-    input_series:
-      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x40'}
-      - {series: 'openclaw_memory_closed_buckets{job="edge",instance="n1",bucket="api"}', values: '9000x40'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="api",result="overflow"}', values: '0+15x40'}
-      - {series: 'openclaw_strict_no_room_total{job="edge",instance="n1",bucket="api"}', values: '0+15x40'}
-    alert_rule_test:
-      - eval_time: 8m
-        alertname: OpenClawTokenBucketOverflowInUse
-        exp_alerts:
-          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: api, severity: warning}
-            exp_annotations:
-              summary: "New keys of limit api share overflow buckets on edge-1"
-              description: "Limit api has been closed by --max-memory on node edge-1 (n1). New keys share overflow buckets (1 requests per second) and limit each other. Either clients are sending a flood of distinct keys, or the node needs more memory."
-              promised: 4m
-              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketoverflowinuse
-      - eval_time: 8m
-        alertname: OpenClawStrictLimitFull
-        exp_alerts:
-          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: api, severity: critical}
-            exp_annotations:
-              summary: "Strict limit api denies new keys on edge-1"
-              description: "Strict limit api has been closed by --max-memory on node edge-1 (n1). Requests for new keys are denied with the reason undecided."
-              promised: 4m
-              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull

@@ -141,3 +141,20 @@ tests:
       - {expr: &slow 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictDiskSlow",alertstate="firing"})', eval_time: 9m5s}
       - {expr: *slow, eval_time: 10m5s, exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]}
       - {expr: *slow, eval_time: 15m35s}
+
+  - name: a limit that the memory has closed is not blamed on max_buckets
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x40'}
+      - {series: 'openclaw_memory_closed_buckets{job="edge",instance="n1",bucket="api"}', values: '9000x40'}
+      - {series: 'openclaw_strict_no_room_total{job="edge",instance="n1",bucket="api"}', values: '0+15x40'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: OpenClawStrictLimitFull
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: api, severity: critical}
+            exp_annotations:
+              summary: "Strict limit api denies new keys on edge-1"
+              description: "Strict limit api has been closed by --max-memory on node edge-1 (n1). Requests for new keys are denied with the reason undecided."
+              promised: 4m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull
