@@ -65,7 +65,8 @@ var standins embed.FS
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := Boot(t, o)
-	create := "openclaw-edge init production eu=edge-1.example us=edge-2.example ap=edge-3.example " + o.Flags
+	update := quote(process.Binary(t)) + " init production" // a released init writes no deploy.sh
+	create := update + " eu=edge-1.example us=edge-2.example ap=edge-3.example " + o.Flags
 	if o.Stores {
 		create = "CF_API_TOKEN=your-kv-token REDIS_PASSWORD=your-redis-password " + create +
 			" --kv-account your-account-id --kv-namespace your-namespace-id --redis-url rediss://redis.example:6379"
@@ -83,9 +84,9 @@ func Start(t testing.TB, o Options) *Cluster {
 	}
 	c.Run(fmt.Sprintf(`sed -i 's/^# trusted_proxies:.*/trusted_proxies: [%s]/' production/edge-1.example/edge.yaml
 		nano production/edge-1.example/edge.yaml
-		openclaw-edge init production
+		%s
 		printf %%s your-pagerduty-key > production/monitoring/secrets/pagerduty_key
-		printf %%s %s > production/monitoring/secrets/slack_url`, strings.Join(proxies, ", "), SlackURL))
+		printf %%s %s > production/monitoring/secrets/slack_url`, strings.Join(proxies, ", "), update, SlackURL))
 	c.Run("production/deploy.sh")
 	return c
 }
