@@ -60,7 +60,14 @@ func TestWhatWasLostIsSentAgain(t *testing.T) {
 		c.Net.Default(memnet.Link{Delay: 5 * time.Millisecond, Loss: 0.3})
 		c.Run(5*time.Second, many(200, 60))
 		c.Run(5*time.Second, nil)
-		obey(t, c, func(l *judge.Laws) { l.Whole = false }) // several lost frames in a row slow the clocks for a moment
+
+		// Several lost frames in a row slow a node's clock for a moment. So the usage must be equal now,
+		// and the levels, which depend on the clocks, once the frames arrive.
+		wasLossy := func(l *judge.Laws) { l.Whole = false }
+		obey(t, c, wasLossy, func(l *judge.Laws) { l.Apart = time.Hour })
+		c.Net.Default(delay(5 * time.Millisecond))
+		c.Run(time.Second, nil)
+		obey(t, c, wasLossy)
 	})
 }
 
