@@ -35,3 +35,18 @@ func TestRestoreNeedIsWhatNewQuotaBucketsTake(t *testing.T) {
 		}
 	}
 }
+
+// quotaBackup returns a batch of a lifetime quota, whose buckets were used by some writers.
+func quotaBackup(keys, writers int, change func(*crdt.Bucket)) []byte {
+	d := &crdt.Definition{Name: "bench", Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations, Count: crdt.Generations}}
+	var p crdt.Packer
+	for _, key := range benchKeys(keys) {
+		var b crdt.Bucket
+		for w := range writers {
+			b.Charge(d, 0, 3*crdt.Token, crdt.SlotID{Writer: crdt.Writer(1 + w), Serial: 1})
+		}
+		change(&b)
+		p.Add(d, key, &b, 0, 1<<20)
+	}
+	return p.Take(nil)
+}
