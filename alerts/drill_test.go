@@ -240,7 +240,8 @@ func (d *drill) metricsExist() {
 		"openclaw_tls_certificate_lifetime_seconds": true}
 	for name := range declaredFamilies(d.t) {
 		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_") || name == "openclaw_token_bucket_counted_total"
-		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit, jwt or count_when, or after a wait
+		needsMemoryLimit := strings.HasPrefix(name, "openclaw_memory_") && name != "openclaw_memory_full"
+		if needsSetting || needsMemoryLimit || name == "openclaw_wait_duration_seconds" { // only with a strict limit, jwt or count_when, or after a wait
 			for _, suffix := range []string{"", "_count", "_sum", "_bucket"} {
 				exported[name+suffix] = true
 			}
