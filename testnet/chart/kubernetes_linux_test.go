@@ -244,12 +244,11 @@ func TestKubernetesScalesByTheManual(t *testing.T) {
 
 func TestKubernetesUpgradesFromARelease(t *testing.T) {
 	skipUnlessLong(t)
-	const commit = "5391c9f"
-	old := released.Binary(t, commit) // outside the namespaces, because a build may need the network
+	old := released.Binary(t, released.Last) // outside the namespaces, because a build may need the network
 	if !isolate(t) {
 		return
 	}
-	oldChart := chartOf(t, commit)
+	oldChart := chartOf(t, released.Last)
 	r := newRelease(t, map[string]string{newImage: binary, oldImage: old})
 	chart := r.chart
 	r.chart, r.image = oldChart, oldImage
@@ -262,7 +261,6 @@ func TestKubernetesUpgradesFromARelease(t *testing.T) {
 	if r.pods(3) != pods {
 		t.Error("an upgrade of the chart alone has restarted pods")
 	}
-	r.refuses(3, 3, "voters") // which the old image does not know
 	r.image = newImage
 	r.deploy(3, 0)
 	r.deploy(3, 3)

@@ -21,21 +21,38 @@ import (
 // that it is optional.
 var clientPackages = map[string]func(t *testing.T, root string) []section{"npm": listNPM, "python": listPython}
 
-// The npm and Python packages keep their exports, methods, options and result fields.
+// The npm and Python packages keep the exports, methods, options and result fields that the last
+// release's manual shows.
 func TestClientPackagesKeepTheirNames(t *testing.T) {
 	seeds.SkipSlow(t)
-	forEachRelease(t, func(t *testing.T, r surface) {
-		if r.release == firstRelease || r.release == secondRelease {
-			return // these releases have no npm or Python package
+	for name, list := range clientPackages {
+		t.Run(name, func(t *testing.T) {
+			if *record {
+				root := released.Source(t, released.Last)
+				keeps(t, name, documented(t, root, name, list(t, root)))
+				return
+			}
+			keeps(t, name, list(t, "../.."))
+		})
+	}
+}
+
+// otherLanguages matches the pages that say nothing about a package.
+var otherLanguages = map[string]*regexp.Regexp{
+	"npm":    regexp.MustCompile(`/(go|python|python/README)\.md$`),
+	"python": regexp.MustCompile(`/(go|javascript|workers|js/README)\.md$`),
+}
+
+// documented returns the part of a package's API whose names the manual in a checkout shows.
+func documented(t *testing.T, root, name string, api []section) []section {
+	var shown []string
+	for _, pattern := range []string{"README.md", "cmd/openclaw-edge/docs/*.md", "cmd/openclaw-edge/docs/*/*.md", "node/client/*/README.md"} {
+		pages, _ := filepath.Glob(filepath.Join(root, pattern)) // the patterns are valid
+		for _, page := range slices.DeleteFunc(pages, otherLanguages[name].MatchString) {
+			shown = append(shown, quotedNames(readFile(t, page))...)
 		}
-		root := "../.."
-		if *record != "" {
-			root = released.Source(t, r.release)
-		}
-		for name, list := range clientPackages {
-			t.Run(name, func(t *testing.T) { r.keeps(t, name, list(t, root)) })
-		}
-	})
+	}
+	return slices.DeleteFunc(api, func(s section) bool { return !slices.Contains(shown, nameIn(s.head)) })
 }
 
 // listPython lists the API of the Python package, and the options of the LiteLLM callback.

@@ -58,11 +58,11 @@ func laterBinary(t *testing.T) string {
 }
 
 // A simulated future version, whose limits have a new setting, joins a cluster with nodes of the
-// current code and of a release. All nodes become ready, and nothing is lost.
+// current code and of the last release. All nodes become ready, and nothing is lost.
 func TestALaterVersionBesideTheseTwo(t *testing.T) {
 	tier.Integration(t)
 	b := &balancer{out: -1}
-	for i, binary := range []string{released.Binary(t, firstRelease), process.Binary(t), laterBinary(t)} {
+	for i, binary := range []string{released.Binary(t, released.Last), process.Binary(t), laterBinary(t)} {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: regions[i], Binary: binary, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}
 		if i > 0 {
 			o.Join = []string{b.nodes[0].Gossip}

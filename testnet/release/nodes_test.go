@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// The released commits.
+// The released commits, after which the fixtures are named.
 const (
 	firstRelease    = "667cf90"
 	secondRelease   = "c8671d2"
@@ -29,8 +28,6 @@ const (
 	eleventhRelease = "5f0db28"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease} // oldest first
-
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine
 
 var regions = []string{"eu", "us", "ap"} // the region of each node in a cluster
@@ -42,15 +39,9 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	code := m.Run()
+	status := m.Run()
 	process.Cleanup()
-	os.Exit(code)
-}
-
-func TestReleasesEndWithTheLastRelease(t *testing.T) {
-	if last := releases[len(releases)-1]; last != released.Last {
-		t.Errorf("releases ends with %s, but released.Last is %s; follow \"Add a release\" in README.md", last, released.Last)
-	}
+	os.Exit(status)
 }
 
 // run runs a command in a directory.

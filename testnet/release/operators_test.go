@@ -56,8 +56,7 @@ func writeRedisSecrets(t *testing.T) string {
 // Commands keep their arguments, flags, defaults and variables.
 func TestCommandsKeepTheirFlags(t *testing.T) {
 	tier.Integration(t)
-	today := commands(t, surface{*record}.binary(t))
-	forEachRelease(t, func(t *testing.T, r surface) { r.keeps(t, "commands", today) })
+	keeps(t, "commands", commands(t, binaryUnderTest(t)))
 }
 
 // commands lists the usage, flags and variables of each command and subcommand.

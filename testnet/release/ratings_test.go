@@ -59,11 +59,11 @@ func (l *ratingLedger) await(nodes ...*process.Node) {
 	}
 }
 
-// Both sides of a partition import files of their own and common ones. The third node runs a
-// release that knows no imports.
+// Both sides of a partition import files of their own and common ones. The third node runs the
+// last release.
 func TestImportedRatingsSurviveAPartitionAndACrash(t *testing.T) {
-	tier.Full(t) // it needs an earlier release than the last
-	binaries := []string{process.Binary(t), process.Binary(t), released.Binary(t, eighthRelease)}
+	tier.Full(t)
+	binaries := []string{process.Binary(t), process.Binary(t), released.Binary(t, released.Last)}
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
 	var nodes []*process.Node

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,26 +14,25 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A running node still has everything that callers and operators could see in each release. The
-// exact bytes of a take's response are tested by
+// A running node still has everything that callers and operators could see in the last release.
+// The exact bytes of a take's response are tested by
 // node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than
 // 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, r surface) {
-		tier.Integration(t)
-		t.Parallel()
-		o := process.Options{Binary: r.binary(t), Config: readFile(t, filepath.Join("testdata", "surface", r.release, "config.yaml"))}
-		first, redisAddr := process.Start(t, o), process.FreeAddr(t)
-		o.Node, o.Join, o.Env = "edge-2", []string{first.Gossip}, []string{"OPENCLAW_REDIS=" + redisAddr}
-		n := process.Start(t, o)
-		t.Run("routes", func(t *testing.T) { r.keeps(t, "routes", answers(t, n, r.read(t, "routes"))) })
-		if r.release != firstRelease { // the first release has no Redis port
-			t.Run("redis", func(t *testing.T) { r.keeps(t, "redis", redisReplies(t, redisAddr, n.Token(), r.read(t, "redis"))) })
-		}
-		t.Run("metrics", func(t *testing.T) { r.keeps(t, "metrics", metrics(t, n)) })
-		t.Run("exits", func(t *testing.T) { r.keeps(t, "exits", exits(n, r.read(t, "exits"))) })
-		t.Run("files", func(t *testing.T) { r.keeps(t, "files", files(t, first, n)) }) // this stops the nodes
-	})
+	tier.Integration(t)
+	t.Parallel()
+	o := process.Options{Binary: binaryUnderTest(t), Config: readFile(t, surfaceFile("config.yaml"))}
+	first := process.Start(t, o)
+	redisAddr := process.FreeAddr(t)
+	o.Node = "edge-2"
+	o.Join = []string{first.Gossip}
+	o.Env = []string{"OPENCLAW_REDIS=" + redisAddr}
+	n := process.Start(t, o)
+	t.Run("routes", func(t *testing.T) { keeps(t, "routes", answers(t, n, readList(t, "routes"))) })
+	t.Run("redis", func(t *testing.T) { keeps(t, "redis", redisReplies(t, redisAddr, n.Token(), readList(t, "redis"))) })
+	t.Run("metrics", func(t *testing.T) { keeps(t, "metrics", metrics(t, n)) })
+	t.Run("exits", func(t *testing.T) { keeps(t, "exits", exits(n, readList(t, "exits"))) })
+	t.Run("files", func(t *testing.T) { keeps(t, "files", files(t, first, n)) }) // this stops the nodes
 }
 
 var (

@@ -62,7 +62,7 @@ func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 // release. That record has digests of private keys, which do not belong in testdata, so the
 // release's own program writes the directory.
 func TestInitFinishesTheRotationsOfARelease(t *testing.T) {
-	before, today := released.Binary(t, eleventhRelease), process.Binary(t)
+	before, today := released.Binary(t, released.Last), process.Binary(t)
 	t.Parallel()
 	dir := t.TempDir()
 	read := func(name string) string { return readFile(t, filepath.Join(dir, name)) }

@@ -53,9 +53,7 @@ func (w *biller) write(request string) bool {
 	return status == http.StatusOK
 }
 
-// awaitAll waits until all nodes that get requests show the wanted account. Callers wait between
-// changing a plan and a block, because the release c8671d2 keeps only one of the two changes if
-// they are concurrent.
+// awaitAll waits until all nodes that get requests show the wanted account.
 func (w *biller) awaitAll(org string, want account) bool {
 	for node, deadline := 0, time.Now().Add(patience); node < len(w.nodes); {
 		_, body, _ := w.ask(node, "GET /v1/usage?org="+org)
@@ -89,7 +87,7 @@ func (w *biller) setUp(org string, unblock bool) bool {
 // node is rolled back. After each step, all nodes show each of them exactly once.
 func TestRollingUpgradeKeepsAccounts(t *testing.T) {
 	tier.Integration(t)
-	before, today := released.Binary(t, secondRelease), process.Binary(t)
+	before, today := released.Binary(t, released.Last), process.Binary(t)
 	b := &balancer{out: -1}
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}

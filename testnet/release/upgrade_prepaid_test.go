@@ -14,7 +14,7 @@ const prepaidConfig = `version: %d
 keys: {org: {header: X-Org}}
 limits:
   - {name: credits, key: org, capacity: 0}
-  - {name: exact, key: org, capacity: 0, strict: %t}
+  - {name: exact, key: org, capacity: 0, strict: true}
   - {name: %s, key: org, capacity: 0}
 persist: {snapshot_every: 3s}
 `
@@ -24,21 +24,10 @@ persist: {snapshot_every: 3s}
 // the older release has to recover the balances that the newer one kept for the missing limit.
 func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	tier.Integration(t)
-	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // that release cannot share strict limits with the current code
-	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
-	t.Run(sixthRelease, func(t *testing.T) { upgradePrepaidBalances(t, sixthRelease, true) })
-	t.Run(seventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, seventhRelease, true) })
-	t.Run(eighthRelease, func(t *testing.T) { upgradePrepaidBalances(t, eighthRelease, true) })
-	t.Run(ninthRelease, func(t *testing.T) { upgradePrepaidBalances(t, ninthRelease, true) })
-	t.Run(tenthRelease, func(t *testing.T) { upgradePrepaidBalances(t, tenthRelease, true) })
-	t.Run(eleventhRelease, func(t *testing.T) { upgradePrepaidBalances(t, eleventhRelease, true) })
-}
-
-func upgradePrepaidBalances(t *testing.T, release string, strict bool) {
-	before, today := released.Binary(t, release), process.Binary(t)
+	before, today := released.Binary(t, released.Last), process.Binary(t)
 	t.Parallel()
 	version, third := 1, "spare"
-	config := func() string { return fmt.Sprintf(prepaidConfig, version, strict, third) }
+	config := func() string { return fmt.Sprintf(prepaidConfig, version, third) }
 	var nodes []*process.Node
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: config()}

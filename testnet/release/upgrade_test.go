@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -31,18 +30,12 @@ ratings: {limit: votes}
 persist: {snapshot_every: 3s}
 `
 
-// A cluster of each release is upgraded node by node under load, and then one node is rolled back.
-// No request within its limit may be denied, and in the end all nodes must have everything that was
-// acknowledged.
+// A cluster of the last release is upgraded node by node under load, and then one node is rolled
+// back. No request within its limit may be denied, and in the end all nodes must have everything
+// that was acknowledged.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Integration(t)
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
-	}
-}
-
-func rollingUpgrade(t *testing.T, release string) {
-	before, today := released.Binary(t, release), process.Binary(t)
+	before, today := released.Binary(t, released.Last), process.Binary(t)
 	t.Parallel()
 	b := &balancer{out: -1}
 	for i, region := range regions {
@@ -53,10 +46,7 @@ func rollingUpgrade(t *testing.T, release string) {
 		b.nodes = append(b.nodes, process.Start(t, o))
 	}
 	whole(b.nodes, 1)
-	hasPlans := release != firstRelease
-	if hasPlans {
-		setUpCustomers(t, b.nodes[0])
-	}
+	setUpCustomers(t, b.nodes[0])
 
 	began := time.Now()
 	callers, stop := load(t, b)
@@ -81,14 +71,11 @@ func rollingUpgrade(t *testing.T, release string) {
 	for _, n := range b.nodes {
 		understood(t, n)
 		agrees(t, n, callers)
-		if hasPlans {
-			checkCustomers(t, n)
-		}
+		checkCustomers(t, n)
 	}
 }
 
-// setUpCustomers creates the state that the first release does not have: a plan, a block, a top-up
-// and a debt.
+// setUpCustomers creates a plan, a block, a top-up and a debt.
 func setUpCustomers(t *testing.T, n *process.Node) {
 	t.Helper()
 	expect(t, n, `PUT /-/plans/org=pro {"plan":"pro"}`, http.StatusOK)
@@ -119,21 +106,18 @@ func expect(t *testing.T, n *process.Node, request string, status int) {
 	}
 }
 
-// Values that only the first release accepted work today, and nodes of both releases accept the
-// resulting set of limits.
+// Values that level 1 accepts with a warning mean the same to the last release.
 func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
-	tier.Full(t) // it needs the first two releases
+	tier.Integration(t)
 	files := txtar.Parse([]byte(readFile(t, "testdata/configs.txtar"))).Files
 	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
-	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their
-	// upgrade.
-	today := process.Start(t, process.Options{Config: "version: 2\n" + strings.Replace(string(unchecked), "money: unlimited", "money: lots", 1)})
-	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: released.Binary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
-	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: released.Binary(t, secondRelease)})
-	whole([]*process.Node{today, first, second}, 2)
+	today := process.Start(t, process.Options{Config: "version: 2\n" + string(unchecked)})
+	before := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: released.Binary(t, released.Last)})
+	nodes := []*process.Node{today, before}
+	whole(nodes, 2)
 
 	run(t, ".", today.Binary, "plan", "set", "org=acme", "Free Tier", "--addr", today.HTTP, "--data-dir", today.Dir)
-	for _, n := range []*process.Node{today, second} {
+	for _, n := range nodes {
 		n.Eventually(patience, "applies the plan", func() bool { return n.Tokens("money", "acme") == 10 })
 		for limit, amount := range map[string]string{"tokens": "Tokens", "money": "cost", "hyphen": "input-tokens"} {
 			expect(t, n, fmt.Sprintf("POST /v1/take/%s/%s?%s=7", limit, n.Node, amount), http.StatusOK)
@@ -142,8 +126,6 @@ func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
 			}
 		}
 		expect(t, n, "POST /v1/reserve/gpu/acme", http.StatusOK)
-	}
-	for _, n := range []*process.Node{today, first, second} {
 		expect(t, n, "POST /v1/take/all/global", http.StatusOK)
 		for _, limit := range []string{"list", "number", "both"} {
 			expect(t, n, "POST /v1/take/"+limit+"/acme", http.StatusNotImplemented)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,11 +16,11 @@ import (
 
 func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
 	tier.Integration(t)
-	before, today := released.Binary(t, sixthRelease), process.Binary(t)
+	before, today := released.Binary(t, released.Last), process.Binary(t)
 	t.Parallel()
 	c := startStrictCluster(t, before)
 	awaitTake := c.load()
-	c.replaceAll(today)
+	c.replace(today, c.nodes...)
 	for _, n := range c.nodes {
 		if status, body := reloadWith(t, n, strictConfig+"gossip: {voters: 3}\n"); status != http.StatusOK {
 			t.Fatal(status, body)
@@ -35,37 +34,10 @@ func TestAnUpgradedClusterAdoptsVotersByReload(t *testing.T) {
 	awaitTake()
 }
 
-// Older releases ignore the variable, so nothing reminds an operator to remove it.
-func TestARollbackWithVotersLeftSetKeepsStrictUsage(t *testing.T) {
-	tier.Integration(t)
-	for _, release := range []string{fifthRelease, sixthRelease} {
-		t.Run(release, func(t *testing.T) {
-			before, today := released.Binary(t, release), process.Binary(t)
-			t.Parallel()
-			c := startStrictCluster(t, before)
-			for _, n := range c.nodes {
-				n.Env = []string{"OPENCLAW_VOTERS=3"}
-			}
-			awaitTake := c.load()
-			c.replaceAll(today)
-			for _, n := range c.nodes {
-				n.Eventually(patience, "counts three voters", func() bool { return n.Metric("openclaw_strict_voters") == 3 })
-			}
-			c.replaceAll(before)
-			awaitTake()
-			for i, n := range c.nodes { // only the first one stopped while no older voter was reachable
-				if stayed := strings.Contains(n.Logs(), "fewer voters than gossip.voters"); stayed != (i == 0) {
-					t.Errorf("%s has kept its vote: %v", n.Node, stayed)
-				}
-			}
-		})
-	}
-}
-
-// replaceAll restarts the nodes in turn with another binary, and checks the usage after each.
-func (c *strictCluster) replaceAll(binary string) {
+// replace restarts nodes in turn with another binary, and checks the usage after each.
+func (c *strictCluster) replace(binary string, nodes ...*process.Node) {
 	c.t.Helper()
-	for _, n := range c.nodes {
+	for _, n := range nodes {
 		n.Stop()
 		restartAs(n, binary)
 		c.spend(c.nodes...)

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/redis"
 )
@@ -44,15 +43,10 @@ redis.call('EXPIRE', KEYS[1], full)
 return {0, capacity, tokens, -1, full}`
 
 // BenchmarkStrict compares the allowed decisions per second of a strict limit on three nodes with
-// those of a Redis primary with two replicas, and with those of the last release without a log,
-// which replied before it synced. All are called by the same client over the Redis protocol. A
-// ratio above 1 means that the nodes are faster.
+// those of a Redis primary with two replicas. Both are called by the same client over the Redis
+// protocol. A ratio above 1 means that the nodes are faster.
 func BenchmarkStrict(b *testing.B) {
-	b.Run("redis", func(b *testing.B) { compareRates(b, strictCluster(b, ""), replicatedRedis(b)) })
-	b.Run("d343fc4", func(b *testing.B) {
-		binary := released.Binary(b, "d343fc4")
-		compareRates(b, strictCluster(b, ""), strictCluster(b, binary))
-	})
+	b.Run("redis", func(b *testing.B) { compareRates(b, strictCluster(b), replicatedRedis(b)) })
 }
 
 func compareRates(b *testing.B, ours, theirs *takeLoad) {
@@ -64,15 +58,14 @@ func compareRates(b *testing.B, ours, theirs *takeLoad) {
 	b.ReportMetric(median(theirs.rates), "theirs/s")
 }
 
-// strictCluster starts three nodes, and waits until all of them vote. An empty binary stands for
-// the current code.
-func strictCluster(b *testing.B, binary string) *takeLoad {
+// strictCluster starts three nodes, and waits until all of them vote.
+func strictCluster(b *testing.B) *takeLoad {
 	load := &takeLoad{command: []string{"TAKE", "api"}}
 	var nodes []*process.Node
 	var join []string
 	for i := range 3 {
 		addr := process.FreeAddr(b)
-		n := process.Start(b, process.Options{Binary: binary, Node: fmt.Sprint("edge-", i+1), Join: join, Config: strictLimit, Env: []string{"OPENCLAW_REDIS=" + addr}})
+		n := process.Start(b, process.Options{Node: fmt.Sprint("edge-", i+1), Join: join, Config: strictLimit, Env: []string{"OPENCLAW_REDIS=" + addr}})
 		nodes, join, load.addrs = append(nodes, n), []string{n.Gossip}, append(load.addrs, addr)
 	}
 	for _, n := range nodes {

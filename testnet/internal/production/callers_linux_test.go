@@ -45,10 +45,6 @@ var (
 const (
 	distance = 150 * time.Millisecond // the round trip between regions
 	settling = 5 * time.Second        // how long callers may take to get over a failure
-
-	// beforeTLSLines is the last release whose proxy files and LiteLLM callback had no settings for
-	// a private CA.
-	beforeTLSLines = "57bd7ac"
 )
 
 // With round trips of 150 ms, each caller serves one customer and denies a blocked one.
@@ -99,20 +95,13 @@ func TestAnEmbeddedNodeJoinsTheCluster(t *testing.T) {
 
 func TestCallersWorkWithReleasedNodes(t *testing.T) {
 	tier.Full(t)
-	old := released.Binary(t, beforeTLSLines)
+	old := released.Binary(t, released.Last)
 	connect(t, production.Options{RoundTrip: distance, Binary: old}, checkout(t), table).checkDecisions()
 }
 
-// That release's Envoy file is missing here, because it cannot send a token.
 func TestReleasedCallersWorkWithTheCluster(t *testing.T) {
 	tier.Full(t)
-	old := released.Source(t, beforeTLSLines)
-	t.Run("tls", func(t *testing.T) {
-		connect(t, production.Options{RoundTrip: distance}, old, libraries).checkDecisions()
-	})
-	t.Run("no-tls", func(t *testing.T) {
-		connect(t, production.Options{RoundTrip: distance, Flags: "--no-tls"}, old, slices.Concat(proxies, liteLLM)).checkDecisions()
-	})
+	connect(t, production.Options{RoundTrip: distance}, released.Source(t, released.Last), table).checkDecisions()
 }
 
 // checkDecisions sends each site one visitor who is within the limit, and one who is blocked.

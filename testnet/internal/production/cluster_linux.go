@@ -65,7 +65,7 @@ var standins embed.FS
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := Boot(t, o)
-	update := quote(process.Binary(t)) + " init production" // a released init writes no deploy.sh
+	update := quote(process.Binary(t)) + " init production"
 	create := update + " eu=edge-1.example us=edge-2.example ap=edge-3.example " + o.Flags
 	if o.Stores {
 		create = "CF_API_TOKEN=your-kv-token REDIS_PASSWORD=your-redis-password " + create +

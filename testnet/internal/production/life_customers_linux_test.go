@@ -23,9 +23,8 @@ import (
 
 // A stage is one procedure of the manual.
 type stage struct {
-	name     string
-	run      func()
-	oldStops int // how many nodes of firstRelease it stops
+	name string
+	run  func()
 }
 
 // An account is a key of a quota.
@@ -257,13 +256,7 @@ func (c *customers) compare(host string, s stream) (err error) {
 	for i, stage := range c.stages {
 		key := s.key(i + 1)
 		want := c.count(account{s.limit, key})
-		// A node of firstRelease cuts the request in flight when it stops, and the caller repeats
-		// it. A strict take still counts once.
-		repeats := stage.oldStops
-		if s.limit == "strict" {
-			repeats = 0
-		}
-		if used[key] < want || used[key] > want+repeats {
+		if used[key] != want {
 			err = errors.Join(err, fmt.Errorf("%s: %s has counted %d for %s, and the ledger %d", stage.name, host, used[key], s.limit, want))
 		}
 	}

@@ -13,19 +13,15 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// firstRelease makes the cluster. Its directories have no digests of secrets and rules.
-const firstRelease = "57bd7ac"
-
 // life is a cluster whose operator follows the manual.
 type life struct {
 	*fleet
 	callers *customers
 }
 
-// A cluster of firstRelease is upgraded, rotates its secrets, refreshes a list, replaces its CA and
-// recovers its directory. No request through nginx or the Go client fails. Usage equals the ledger,
-// except that a request in flight may count twice when an old node stops. A warning reaches Slack,
-// and nobody is paged.
+// A cluster of the last release is upgraded, rotates its secrets, refreshes a list, replaces its CA
+// and recovers its directory. No request through nginx or the Go client fails, and usage equals the
+// ledger. A warning reaches Slack, and nobody is paged.
 func TestTheClusterServesForItsWholeLife(t *testing.T) {
 	tier.Full(t)
 	for _, tool := range []string{"nginx", "jq"} {
@@ -37,7 +33,7 @@ func TestTheClusterServesForItsWholeLife(t *testing.T) {
 	l.callers = newCustomers(l.fleet)
 	defer l.callers.stop()
 	for _, s := range []stage{
-		{name: "upgrade", run: l.upgrade, oldStops: len(production.Nodes)},
+		{name: "upgrade", run: l.upgrade},
 		{name: "a certificate nears its end", run: l.shortenCertificate}, // the next stages pass the time until its alert fires
 		{name: "API token", run: l.rotateAPIToken},
 		{name: "admin token", run: l.rotateAdminToken},
@@ -68,19 +64,19 @@ const lifeLimits = `s/name: per-ip /name: sample /
 /^limits:/a\  - {name: strict, key: org, capacity: 1000000, window: lifetime, strict: true}
 s/^# trusted_proxies:.*/trusted_proxies: [127.0.0.1, %s]/`
 
-// setUp follows the checklist of firstRelease, with its binary. Afterward only the laptop has the
-// new one.
+// setUp follows the checklist of the last release, with its binary. Afterward only the laptop has
+// the new one.
 func (l *life) setUp() {
-	old := released.Binary(l.t, firstRelease)
+	old := released.Binary(l.t, released.Last)
 	for _, host := range production.Nodes {
 		l.Install(host, old)
 	}
-	page := read(l.t, released.Source(l.t, firstRelease), "cmd/openclaw-edge/docs/operations/deploy.md")
+	page := read(l.t, released.Source(l.t, released.Last), "cmd/openclaw-edge/docs/operations/deploy.md")
 	steps := commandsUnder(l.t, page, "Set up a production cluster")
 	prelude := fmt.Sprintf("PATH=%q:$PATH EDIT='%s'\n", filepath.Dir(old), fmt.Sprintf(lifeLimits, l.Addr("nginx")))
 	l.Run(prelude + steps[0] + "echo 192.0.2.0/24 > production/edge-1.example/crawlers.txt")
 	for _, step := range steps[1:4] {
-		l.Run(prelude + step)
+		l.Run(prelude + strings.ReplaceAll(step, slackExample, production.SlackURL))
 	}
 	l.awaitNodes(len(production.Nodes))
 }
@@ -138,7 +134,7 @@ func (l *life) upgrade() {
 	l.Run("! " + rules)
 	loaded := "curl -fs monitor.example:9090/api/v1/rules | jq -c '[.data.groups[].rules[] | [.name, .query, .annotations]]'"
 	before := l.Run(loaded, "OpenClaw")
-	l.deploy("openclaw-edge init production --monitor monitor.example")
+	l.deploy("openclaw-edge init production")
 	l.Run(rules)
 	l.Eventually(func() error {
 		if l.Run(loaded, "OpenClaw") == before {
@@ -146,7 +142,6 @@ func (l *life) upgrade() {
 		}
 		return nil
 	})
-	l.deploy("printf %s " + production.SlackURL + " > production/monitoring/secrets/slack_url; openclaw-edge init production")
 }
 
 func (l *life) refreshList() {
@@ -200,6 +195,6 @@ func (l *life) repeatFirstStep() {
 func (l *life) recoverDirectory() {
 	l.Run("mv production lost")
 	l.deploy(l.steps("operations/deploy.md", "Recover a lost directory", 1)[0])
-	l.Run("diff -r -x init.json -x install.sh -x deploy.sh -x 'ca.key*' -x '*~' lost production && rm -r lost") // firstRelease leaves backups on the monitor
+	l.Run("diff -r -x init.json -x install.sh -x deploy.sh -x 'ca.key*' lost production && rm -r lost")
 	l.replaceCA()
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Last is the newest release. Tests that need an earlier one run only in the full tier.
-const Last = "5f0db28"
+const Last = "270fc67"
 
 // building keeps parallel tests from building the same release twice.
 var building sync.Mutex
