@@ -101,8 +101,8 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations, Start: n.start}
 	n.accounts = &account.Service{
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit,
-		Starting: func() bool { return n.gossip.Addr() != "" && !n.life.caughtUp() },
-		Members:  n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
+		Starting:      func() bool { return n.gossip.Addr() != "" && !n.life.caughtUp() },
+		LacksMajority: n.lacksMajority,
 	}
 	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
 	account.UseLog(n.accounts, accountLog)
@@ -250,8 +250,7 @@ func (n *Node) newCollections() (err error) {
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
 		Settled: n.life.caughtUp, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
 		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt,
-		Upgraded: func() bool { return allKnowKeys(n.gossip.View().Members, n.gossip.VersionKnown) },
-		Journal:  n.strict.JournalParts, TookOver: n.history.TookOver,
+		Journal: n.strict.JournalParts, TookOver: n.history.TookOver,
 	})
 	return nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
@@ -12,6 +11,6 @@ import (
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
 		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: limiter.SlidingBuckets(l)},
-		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket", Since: peerapi.SlidingSince,
+		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket",
 	}
 }

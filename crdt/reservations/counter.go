@@ -4,9 +4,9 @@ import "github.com/openclaw/edge/crdt"
 
 // After a config edit, a limit's name can refer to a different set of buckets. So a reservation
 // records a counter: a number that identifies the set that holds its estimate. Like zeroMark, the
-// counter is stored as a slot that has taken one token and given it back, which older nodes keep
-// and forward. The value is encoded in the slot's writer ID, because a batch lists each writer only
-// once, and because older nodes would mistake a large P for a refund:
+// counter is stored as a slot that has taken one token and given it back. The value is encoded in
+// the slot's writer ID, because a batch lists each writer only once, and because a large P would be
+// mistaken for a refund:
 //
 //	┌──────────┬───────────┐
 //	│ "cntr" 4 │ counter 4 │
@@ -15,8 +15,8 @@ const counterMark = 0x636e7472
 
 func isCounter(s crdt.Slot) bool { return s.Writer>>32 == counterMark && s.P == 1 && s.N == 1 }
 
-// Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in the
-// reservations of older nodes.
+// Counter returns the value that SetCounter has recorded. It returns 0 if there is none, as in
+// reservations that were stored before counters existed.
 func (r *Reservation) Counter() (counter uint32) {
 	for _, s := range r.Account() {
 		if isCounter(s) && !isOverflowMark(s) {

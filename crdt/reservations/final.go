@@ -3,8 +3,8 @@ package reservations
 import "github.com/openclaw/edge/crdt"
 
 // finalMark is the writer ID of the slot that marks a settlement as finalized. It is "finalamt" in
-// ASCII. As with zeroMark, the slot has taken one token and given it back, so older nodes keep and
-// forward it.
+// ASCII. As with zeroMark, the slot has taken one token and given it back, so it does not change the
+// account.
 const finalMark crdt.Writer = 0x66696e616c616d74
 
 // Finalize fixes the amount of a settled reservation, so that it outranks any other settlement.

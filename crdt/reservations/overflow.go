@@ -8,9 +8,7 @@ import "github.com/openclaw/edge/crdt"
 // buckets, so each adds a mark of its own.
 //
 // The mark is encoded like a counter (see counter.go), with a value that is higher than the counter
-// of any quota window. A release that knows counters but not this mark therefore looks for the
-// estimate in a window that does not exist, and refunds nothing instead of refunding the key's own
-// bucket:
+// of any quota window. So it cannot be mistaken for one:
 //
 //	┌──────────┬──────────┬──────────────────────┐
 //	│ "cntr" 4 │ 0xffff 2 │ hash of the writer 2 │

@@ -22,8 +22,8 @@ const (
 	Refund     // moves no tokens itself, but voids the takes whose IDs start with the same hash
 )
 
-// Tagged reports whether a record has fields that older nodes cannot read. Such records are
-// replicated and stored separately from the others.
+// Tagged reports whether a record has fields that only the tagged format can hold. Such records are
+// replicated separately from the others.
 func (r *Reservation) Tagged() bool { return r.Request != Reserve || r.Void || r.Split != nil }
 
 // quotaResetKept is how long the record of a quota reset is kept after its deadline. It is long
@@ -40,8 +40,8 @@ func (r *Reservation) KeptUntil() int64 {
 
 // confirmedSlot records how much of the account (the reservation's charges and credits) a majority
 // has stored. P and N both hold what the moved method returns for the copy that the majority
-// stored. Only records of strict limits have it. It is an ordinary slot of a made-up writer, so a
-// release that a node is rolled back to still reads the reservation.
+// stored. Only records of strict limits have it. It is an ordinary slot of a made-up writer, so it
+// needs no field of its own.
 var confirmedSlot = crdt.SlotID{Writer: 0x636f6e6669726d64}
 
 // moved returns a number above 0 that grows with each change of the account. If one copy contains

@@ -23,8 +23,8 @@ import (
 //
 // An estimate of 0 is written as described in zero_estimate.go.
 //
-// A batch with a Tagged record has format 9, which older nodes never get. Such an entry ends with
-// one more element: an array of tag, value, tag, value…, in ascending order. Unknown tags are skipped.
+// A batch with a Tagged record has format 9. Such an entry ends with one more element:
+// an array of tag, value, tag, value…, in ascending order. Unknown tags are skipped.
 const (
 	format              = 5
 	taggedFormat        = 9

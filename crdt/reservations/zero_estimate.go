@@ -2,10 +2,8 @@ package reservations
 
 import "github.com/openclaw/edge/crdt"
 
-// Older nodes reject a whole batch if one reservation has a cost of 0, or no slot. So an estimate
-// of 0 is written as a cost of 1, with a slot of zeroMark that has taken one token and given it
-// back. Older nodes keep and forward that slot. If one of them owns the reservation, it holds a
-// token until the settlement and records that in the account, so the final usage is the same.
+// A batch is invalid if one reservation has a cost of 0, or no slot. So an estimate of 0 is written
+// as a cost of 1, with a slot of zeroMark that has taken one token and given it back.
 
 // zeroMark is the writer ID of the slot that marks an estimate of 0. It is "estimat0" in ASCII. A
 // node has this ID with a probability of 2^-64.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAnEstimateOfZeroIsWrittenAsOlderNodesRequire(t *testing.T) {
+func TestAnEstimateOfZeroIsWrittenAsTheFormatRequires(t *testing.T) {
 	pack := func(r *Reservation) []byte {
 		var p Packer
 		p.Add(r, 1000)

@@ -179,11 +179,6 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	body.Nodes = receipt.Nodes
 	body.ReadAs = readAs(assumed)
 	body.AlsoWritten = s.otherEntries(&c)
-	for _, m := range s.Cluster().Members {
-		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
-			body.IgnoredBy = append(body.IgnoredBy, m.Node)
-		}
-	}
 	return reply(w, body)
 }
 

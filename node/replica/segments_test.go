@@ -78,10 +78,9 @@ func TestNonVotersOwnSegmentsOnlyIfNoVoterDoes(t *testing.T) {
 		cut            bool
 		want           []string
 	}{
-		"connected":        {voter: 5, sidecar: 5, want: []string{"voter"}},
-		"partitioned":      {voter: 5, sidecar: 5, cut: true, want: []string{"sidecar"}},
-		"an older voter":   {voter: 4, sidecar: 5, want: []string{"sidecar"}},
-		"an older cluster": {voter: 4, sidecar: 4, want: []string{"sidecar", "voter"}},
+		"connected":      {voter: 15, sidecar: 15, want: []string{"voter"}},
+		"partitioned":    {voter: 15, sidecar: 15, cut: true, want: []string{"sidecar"}},
+		"an older voter": {voter: 14, sidecar: 15, want: []string{"sidecar"}},
 	} {
 		v := &gossip.View{Self: "sidecar", Members: []gossip.Member{{Node: "sidecar", NonVoter: true, Version: c.sidecar}, {Node: "voter", Version: c.voter}}}
 		var a refill.Authority

@@ -265,7 +265,7 @@ func (rec *reservation) uncorrected(net int64) int64 {
 func (r *Reservations) adjustExactly(l *limiter.Limit, rec *reservation, more int64) bool {
 	change := limiter.Exact{Limit: l, Key: rec.bucketKey(), Tokens: more, TakenAt: rec.TakenAt()}
 	isShared := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool { return s.Writer != r.Writer && s.P != s.N })
-	if isShared && !l.Strict && r.isUpgraded() { // an older node would discard the surplus
+	if isShared && !l.Strict {
 		change.Until = rec.rememberedUntil() * 1000
 	}
 	return more != 0 && change.TakenAt != math.MaxInt64 && change.Apply(r.Takes)

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/estimate"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -15,16 +14,15 @@ import (
 // quota pays, and a settlement has no claim on the quotas that held its estimate. See "Spending
 // chains" in DESIGN.md. Callers hold mu, unless private.Estimates says otherwise.
 
-// splitsByConfirmed reports whether these rules apply to the chain that starts at l. An older node
-// would let a settlement keep its shares in an overdrawn quota, which leaves usage unbilled. So
-// would the end of a window whose usage is not kept.
+// splitsByConfirmed reports whether these rules apply to the chain that starts at l. They do not
+// if a quota forgets the usage of its previous window, whose end would then leave usage unbilled.
 func (r *Reservations) splitsByConfirmed(l *limiter.Limit) bool {
 	if l == nil || l.Then == "" {
 		return false
 	}
 	chain := r.Takes.InForce().AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l)
 	forgetsWindows := slices.ContainsFunc(chain, func(l *limiter.Limit) bool { return l.Window != crdt.Lifetime && l.Previous() == nil })
-	return !forgetsWindows && peerapi.AllSupport(r.View().Members, peerapi.ConfirmedSplitsSince, peerapi.AssumeOlder)
+	return !forgetsWindows
 }
 
 // estimates implements private.Estimates.

@@ -7,24 +7,22 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-func TestSplitsByConfirmedUsageWaitForAllMembers(t *testing.T) {
-	for version, wantCredits := range map[int]crdt.Milli{peerapi.ConfirmedSplitsSince - 1: 50, peerapi.ConfirmedSplitsSince: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			n := chainNode(t)
-			n.Reservations.View = func() *gossip.View {
-				return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: version}}}
-			}
-			mustReserve(t, n, "ann", 80, time.Minute)
-			mustSettle(t, n, mustReserve(t, n, "ann", 80, time.Minute).ID, 70)
-			if got := n.LookAt(n.Find("credits"), "ann").Used; got != wantCredits*crdt.Token {
-				t.Errorf("with a member of version %d, credits have paid %d millitokens, want %d tokens", version, got, wantCredits)
-			}
-		})
-	}
+// A member's version is 0 until its announcement arrives.
+func TestAnOpenEstimateDoesNotDecideWhichQuotaPays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := chainNode(t)
+		n.Reservations.View = func() *gossip.View {
+			return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2"}}}
+		}
+		mustReserve(t, n, "ann", 80, time.Minute)
+		mustSettle(t, n, mustReserve(t, n, "ann", 80, time.Minute).ID, 70)
+		if got := n.LookAt(n.Find("credits"), "ann").Used; got != 0 {
+			t.Errorf("credits have paid %d millitokens, want none", got)
+		}
+	})
 }
 
 // chainNode returns a node on which the quota bench is followed by credits.

@@ -61,7 +61,7 @@ func (r *Reservations) expireDuplicates(of *reservation) {
 		case !settled && !rec.duplicate:
 			rec.duplicate = true
 			r.enqueue(rec)
-		case settled && canVoid && r.isUpgraded():
+		case settled && canVoid:
 			rec.Void = true
 			r.restate(rec, r.Wall().Unix())
 			r.touch(rec, false)

@@ -12,8 +12,8 @@ import (
 // bucket, and a config change can set the bucket aside, which keeps it only for a revert. Refunding
 // such an estimate would give back other usage. So each reservation records a source: the counter
 // (the window or refill clock) that holds its estimate, and a time to compare with the bucket's
-// last reset. The reservations of older nodes have no counter. For those, and on those nodes, the
-// time is also compared with the node's own history of the limits.
+// last reset. A stored reservation in an early form has no counter. Its time is also compared with
+// the node's own history of the limits.
 //
 // The time is the start of the second in which the estimate was taken. If this node knew of a reset
 // or config change in that second, the time is just after that event. So a reset on another node at

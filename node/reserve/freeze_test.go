@@ -38,7 +38,7 @@ func newGateway(t testing.TB, customers int) *gateway {
 		c.Limits = []crdt.Definition{quota, quota, calls}
 		c.Limits[0].Name, c.Limits[1].Name, c.Limits[2].Name = "customer", "model", "running"
 	})
-	g.Reservations.Wall, g.Upgraded = func() time.Time { return g.now }, func() bool { return true }
+	g.Reservations.Wall = func() time.Time { return g.now }
 	g.clock.State.Store(&refill.Authority{Members: 1, Reachable: 1, Speeds: [crdt.Policies]float64{1, 1, 1}})
 	g.Limiter.Tick(true)
 	g.Begin()

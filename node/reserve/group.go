@@ -164,7 +164,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
 	marked := markSlot([12]byte(base[:]), group, asks)
-	if marked != [12]byte(base[:]) && r.isUpgraded() { // an older node would drop slotMark from the ID in a renewal
+	if marked != [12]byte(base[:]) {
 		copy(base[:], marked[:])
 		r.checkID(&base, "")
 	}

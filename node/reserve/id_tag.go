@@ -8,7 +8,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -22,7 +21,7 @@ import (
 //	│ random and times 20 │ checksum 2, which covers the tag │ tag 2 │
 //	└─────────────────────┴──────────────────────────────────┴───────┘
 //
-// The tag is not in the random part of the ID, because nodes of all releases must derive the same
+// The tag is not in the random part of the ID, because all nodes must derive the same
 // random part to recognize the attempts of one request or renewal. An ID without a tag may belong
 // to any limit.
 
@@ -53,8 +52,7 @@ func (r *Reservations) tagIfOrdinary(id reservations.ID, group, limit string) re
 	if group != "" || !r.Takes.HasStrict() || r.leadsToStrict(limit) {
 		return id
 	}
-	members := r.View().Members
-	if len(members) < 2 || !peerapi.AllSupport(members, peerapi.ReservationTagsSince, peerapi.AssumeOlder) {
+	if len(r.View().Members) < 2 {
 		return id
 	}
 	return r.withTag(id, tagOf(limit))

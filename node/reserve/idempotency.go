@@ -24,10 +24,8 @@ type Keyed struct{ R *Reservations }
 var (
 	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
 		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
-	errCannotReset = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
-		Detail: "idempotency keys are unavailable while a member runs an older release, so the cleared amount could not be reported; nothing was reset"}
 	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
-		Detail: "idempotency keys are unavailable, because a member runs an older release or this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
+		Detail: "idempotency keys are unavailable, because this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
 	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 		Detail: "the leader of strict limits did not confirm this request; retry it with the same idempotency key"}
 )
@@ -54,14 +52,8 @@ func resetsQuota(op *limiter.Operation) bool {
 // could not be reported.
 func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	r := k.R
-	upgraded := r.isUpgraded()
-	switch {
-	case !upgraded && op.Kind == limiter.OpRefund:
-		return false, errCannotRefund
-	case !upgraded && resetsQuota(op):
-		return false, errCannotReset
-	case !upgraded || op.Kind == limiter.OpReserve:
-		return upgraded, nil
+	if op.Kind == limiter.OpReserve {
+		return true, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -305,18 +297,18 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 // charge applies a charge, and notes in the ask which overflow buckets have paid, so that a
 // duplicate is taken back from them. It returns the tokens that can be taken back. Outside a
 // spending chain, that is 0 if the record cannot say what an overflow bucket has paid: the bucket
-// has no debt and may have dropped a part of the cost, and older members do not understand the mark.
+// has no debt and may have dropped a part of the cost.
 func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	if a.IsChain() {
 		limiter.ChargeChain(r.locked, a)
-		r.noteOverflow(a)
+		noteOverflow(a)
 		return a.Cost
 	}
 	fitted, overflowed := private.Of(r.Takes).Charge(a.Limit, a.Key, a.Cost)
 	if a.Limit.CountWhen != nil { // a ban has no debt, so taking back the whole cost would lift it
 		a.Cost = fitted
 	}
-	if overflowed && (fitted < a.Cost || !r.marksOverflow()) {
+	if overflowed && fitted < a.Cost {
 		return 0
 	}
 	a.Chain.Overflow[0] = overflowed

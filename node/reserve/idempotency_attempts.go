@@ -116,8 +116,8 @@ func withStamp(id Part, stamp uint64) Part {
 }
 
 // stamp returns the rank that the ID of an attempt holds instead of a checksum. It is leaderStamp
-// if the leader has made the attempt, the election term if the leader of an older release has,
-// math.MaxUint32 for a refund, and otherwise 0.
+// if the leader has made the attempt, math.MaxUint32 for a refund, and otherwise 0. A stored
+// record from before the Raft log may have its election term instead.
 func (rec *reservation) stamp() uint64 {
 	if rec.Request == reservations.Reserve {
 		return 0

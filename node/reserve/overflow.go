@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -14,22 +13,12 @@ import (
 // go to the overflow bucket, even if the key has its own bucket by then. Usage above the estimate
 // is treated like a new charge for the key.
 
-// marksOverflow reports whether all members understand the mark that MarkOverflow sets. Until they
-// do, an estimate from an overflow bucket is recorded with Estimate.Apart, and is therefore never
-// refunded.
-func (r *Reservations) marksOverflow() bool {
-	return peerapi.AllSupport(r.View().Members, peerapi.OverflowMarksSince, peerapi.AssumeOlder)
-}
-
 // noteOverflow is called after a take, or the charge of a spending chain. It leaves
 // a.Chain.Overflow true for each quota whose record has to be marked as paid by an overflow bucket.
 // A limit without a spending chain uses the first element.
-func (r *Reservations) noteOverflow(a *limiter.Ask) {
+func noteOverflow(a *limiter.Ask) {
 	if !a.IsChain() {
 		a.Chain.Overflow = [crdt.MaxChain]bool{a.Shared && !a.Untaken}
-	}
-	if hasOverflowShare(a) && !r.marksOverflow() {
-		a.Chain.Overflow = [crdt.MaxChain]bool{}
 	}
 }
 

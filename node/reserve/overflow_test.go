@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -24,24 +22,6 @@ func wantOverflowUsed(t *testing.T, n *node, key string, want crdt.Milli) {
 	if used := n.LookAt(n.Find("bench"), limit.OverflowKey(key)).Used; used != want*crdt.Token {
 		t.Errorf("the overflow bucket has used %d millitokens, want %d tokens", used, want)
 	}
-}
-
-func TestOverflowEstimateStaysApartWhileAMemberIsOlder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := reserver(t)
-		n.Reservations.View = func() *gossip.View {
-			return &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-2", Version: peerapi.OverflowMarksSince - 1}}}
-		}
-		fill(n)
-		out := mustReserve(t, n, "eve", 30, time.Minute)
-		for _, rec := range n.byHash {
-			if !rec.Apart || len(rec.Account()) > 0 {
-				t.Errorf("an older node would refund this record: %+v", rec.Reservation)
-			}
-		}
-		mustSettle(t, n, out.ID, 5)
-		wantOverflowUsed(t, n, "eve", 30)
-	})
 }
 
 // The key's own bucket has paid the first estimate, and is evicted before the renewal.

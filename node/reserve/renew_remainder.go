@@ -145,7 +145,7 @@ func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now i
 		carried = r.carryOver(*rest)
 	}
 	fitted, overflowed := private.Of(r.Takes).Charge(l, head.Key, rest.tokens-carried)
-	if overflowed && r.marksOverflow() {
+	if overflowed {
 		rest.tokens, rest.from.overflow = fitted, true
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -19,15 +17,9 @@ var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Ag
 	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same amounts and ttl, and stop the work if the reservation expires first"}
 
 // renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded to
-// the leader. The coordinator of an older release cannot execute renewals, so during an upgrade
-// this node makes the renewal itself, and then shares it. A non-voter never coordinates, and a
-// member that is still joining must not take renewals away from the leader. Caller holds mu.
+// the leader. Caller holds mu.
 func (r *Reservations) renewsOnLeader(parts []part) bool {
 	if r.draft != nil || !r.Takes.HasStrict() {
-		return false
-	}
-	voters := func(m gossip.Member) bool { return !m.NonVoter }
-	if !peerapi.AllSupport(r.View().Members, peerapi.RaftLogSince, peerapi.Among(voters, peerapi.IgnoreZero)) {
 		return false
 	}
 	isStrict := func(rest remainder) bool {

@@ -143,7 +143,7 @@ type Config struct {
 	Takes         *limiter.Limiter
 	Refill        *refill.Clock
 	View          func() *gossip.View
-	Settled       func() bool       // see caughtUp; this name is released
+	Settled       func() bool       // see caughtUp
 	Wall          func() time.Time  // the clock that deadlines go by
 	Quiet         time.Duration     // after a change every node has it
 	Dropped       *dropped.Recorder // may be nil
@@ -161,9 +161,6 @@ type Config struct {
 
 	// Journal writes records and their buckets to the journal of this node. It may be nil.
 	Journal func([]Part)
-
-	// Upgraded reports whether no member is known to lack idempotency keys and confirmations; nil: one does.
-	Upgraded func() bool
 
 	// WindowAt returns the first generation of the window in which a limit counted at such a time, or 0 if it was not a quota. It may be nil.
 	WindowAt func(limit string, at int64) uint32

@@ -61,15 +61,6 @@ func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration)
 	return Reserved{}, err
 }
 
-// ReserveFor is Reserve for the bucket of an ask.
-//
-// Deprecated: Use Reserve.
-func (r *Reservations) ReserveFor(ask *limiter.Ask, ttl time.Duration) (Reserved, error) {
-	screened := *ask
-	screened.Screen() //nolint:staticcheck // as released
-	return r.reserveOne(screened, ttl)
-}
-
 func (r *Reservations) reserveOne(ask limiter.Ask, ttl time.Duration) (Reserved, error) {
 	asks := []limiter.Ask{ask}
 	out, err := r.reserveForProgram("", asks, ttl)

@@ -31,31 +31,6 @@ func (r *Reservations) awaitStart() {
 	}
 }
 
-// TrySettle settles a known reservation of one limit. The parameter name is "used", or the name of
-// the amount that the limit counts. TrySettle returns false if it has done nothing.
-//
-// Deprecated: Use [Reservations.SettleTogether].
-func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool {
-	if len(id) != idLength {
-		return false
-	}
-	base, ok := decodeID(id)
-	if !ok || isSlot(base) {
-		return false
-	}
-	parts, err := r.SettleTogether(id, func(l *limiter.Limit) (int64, error) {
-		if l == nil || name != "used" && name != l.Amount {
-			return 0, errUnknown
-		}
-		return used, nil
-	})
-	if err != nil {
-		return false
-	}
-	*out = parts[0]
-	return true
-}
-
 // settle records a settlement on this node, and sends it to the leader if it may concern a strict
 // limit. If this node has no record of the reservation, it stores the usage in a placeholder, or
 // returns errUnknown if placeholder is false.

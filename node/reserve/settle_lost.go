@@ -19,8 +19,7 @@ import (
 const confirmWithin = time.Second
 
 // estimateOnly is a prefix for the ID in ConfirmLack. It asks a member to ignore placeholders,
-// which are settlements stored without their reservation. An older member rejects the prefixed ID
-// as invalid, and so confirms nothing.
+// which are settlements stored without their reservation.
 const estimateOnly = "estimate:"
 
 var (
@@ -47,16 +46,6 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	if errors.Is(err, errUnknown) {
 		return nil, errLost
 	}
-	// While a member runs an older release, IDs lack slotMark, which identifies the reservation of
-	// a concurrency limit. Only the record then shows that the settlement needs no amount, so wait
-	// for the record to arrive before returning the error.
-	end := time.Now().Add(confirmWithin)
-	for err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end) {
-		time.Sleep(20 * time.Millisecond)
-		if known, failed := r.settle(id, used, false); !errors.Is(failed, errUnknown) {
-			return known, failed
-		}
-	}
 	return out, err
 }
 
@@ -69,8 +58,7 @@ func (r *Reservations) mayDeclareLost() bool {
 }
 
 // othersLack reports whether all other members confirm in time that they lack a reservation. It
-// returns false at once if a member has been silent for gossip.lease. Config.Confirm fails at once
-// for an older member, and waits for a member whose version is not known yet.
+// returns false at once if a member has been silent for gossip.lease.
 func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })

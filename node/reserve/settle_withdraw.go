@@ -56,7 +56,7 @@ func (r *Reservations) withdrawIfLost(id string) bool {
 // isLost reports whether a settlement should stop waiting for its reservation.
 func (r *Reservations) isLost(id string) bool {
 	lastChance, overdue := r.isOverdue(id)
-	if !overdue || !r.mayDeclareLost() || !r.isUpgraded() { // an older node cannot read a void record
+	if !overdue || !r.mayDeclareLost() {
 		return false
 	}
 	if r.Wall().Unix() < lastChance {

@@ -33,10 +33,6 @@ func (r *Reservations) share(id string, parts []Part) (tried, confirmed bool) {
 	return strict, strict && r.Takes.Share(nil, parts)
 }
 
-// isUpgraded reports whether no member is known to run a release without idempotency keys. See
-// Config.Upgraded.
-func (r *Reservations) isUpgraded() bool { return r.Upgraded != nil && r.Upgraded() }
-
 // hasStrict reports whether any of the limiter.Asks uses a strict limit, even one that cannot deny
 // the request.
 func hasStrict(asks []limiter.Ask) bool {
@@ -125,29 +121,6 @@ func (r *Reservations) mayApply(rec *reservation) bool {
 	return r.answersFor(rec)
 }
 
-// PackParts returns reservations as one batch, and the buckets that they belong to.
-//
-// Deprecated: Use [Strict.Pack], which packs the records and their buckets under one lock.
-func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.Ask) {
-	if len(parts) == 0 {
-		return nil, nil
-	}
-	var packer reservations.Packer
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, id := range parts {
-		rec := r.peek(id)
-		if rec == nil {
-			continue
-		}
-		packer.Add(&rec.Reservation, 1<<30)
-		if l := r.Takes.Find(rec.Limit); l != nil && !rec.Apart {
-			buckets = append(buckets, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l}})
-		}
-	}
-	return packer.Take(nil), buckets
-}
-
 // PackStrict returns a batch of at most size bytes with reservations of strict limits, starting at
 // cursor. next is the cursor for the following call, or 0 if no reservations are left.
 func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next uint32) {
@@ -160,8 +133,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 			if rec == nil || !r.mayBeStrict(rec) {
 				continue
 			}
-			peersCanRead := !rec.Tagged() || r.isUpgraded()
-			if peersCanRead && !packer.Add(&rec.Reservation, size) {
+			if !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}

@@ -56,7 +56,7 @@ func (r *Reservations) draw(asks []limiter.Ask) bool {
 	allowed := r.locked.DrawHere(asks)
 	for i, cost := range costs {
 		asks[i].Cost += cost
-		r.noteOverflow(&asks[i])
+		noteOverflow(&asks[i])
 	}
 	return allowed
 }

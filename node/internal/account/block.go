@@ -22,7 +22,7 @@ type Expiry struct {
 const maxExpiryYears = 100
 
 // setBlock validates the block of a change, and adds it to an update.
-func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
+func (s *Service) setBlock(u *ledger.Update, c *Change) error {
 	var note string
 	if c.Blocked != nil {
 		note = strings.TrimSpace(*c.Blocked)
@@ -40,9 +40,6 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 		return api.Refuse("blocked_for and blocked_until need a reason in blocked; to change an expiry, send the whole block again")
 	}
 	end, err := c.Expiry.end(s.Limiter.Now(), "blocked_")
-	if err == nil {
-		err = v.require("blocks with an expiry")
-	}
 	u.Terms.Until = crdt.StampAt(end)
 	return err
 }

@@ -69,21 +69,17 @@ func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt,
 	if err := s.awaitStart(ctx); err != nil {
 		return durable.Receipt{}, err
 	}
-	var w *write
-	err := s.withVersions(ctx, func(v versions) (err error) {
-		w, err = s.apply(changes, v)
-		return err
-	})
+	w, err := s.apply(changes)
 	if err != nil {
 		return durable.Receipt{}, err
 	}
 	return s.commit(ctx, w)
 }
 
-func (s *Service) apply(changes []Change, v versions) (*write, error) {
+func (s *Service) apply(changes []Change) (*write, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	updates, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.validate(changes, v) })
+	updates, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.validate(changes) })
 	if err != nil {
 		return nil, err
 	}
@@ -131,21 +127,21 @@ func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	return pairs
 }
 
-// Precheck validates a change without applying it, assuming that all members are upgraded. It is
-// not a method, because that would make it part of the public API.
+// Precheck validates a change without applying it. It is not a method, because that would make it
+// part of the public API.
 func Precheck(s *Service, c *Change) error {
 	if s.Starting != nil && s.Starting() { // validation needs data that is not loaded yet; Apply waits for it
 		return nil
 	}
-	_, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.updatesOf(c, versions{}) })
+	_, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.updatesOf(c) })
 	return err
 }
 
 // validate returns the updates for all changes, or a *ChangeError.
-func (s *Service) validate(changes []Change, v versions) ([]ledger.Update, error) {
+func (s *Service) validate(changes []Change) ([]ledger.Update, error) {
 	updates := make([]ledger.Update, 0, len(changes))
 	for i := range changes {
-		these, err := s.updatesOf(&changes[i], v)
+		these, err := s.updatesOf(&changes[i])
 		if err != nil {
 			return nil, &ChangeError{i, err}
 		}
@@ -174,7 +170,7 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 
 // updatesOf validates a change and converts it to ledger updates, one for each value under which
 // the customer is stored.
-func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
+func (s *Service) updatesOf(c *Change) ([]ledger.Update, error) {
 	values, orphaned, err := Entries(s, c)
 	if err != nil {
 		return nil, err
@@ -186,10 +182,10 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 			return nil, err
 		}
 	}
-	if err := s.setBlock(&u, c, v); err != nil {
+	if err := s.setBlock(&u, c); err != nil {
 		return nil, err
 	}
-	if u.Overrides, err = s.overridesOf(c, values[0], network, v); err != nil {
+	if u.Overrides, err = s.overridesOf(c, values[0], network); err != nil {
 		return nil, err
 	}
 	sets := new(ledger.Account).Write(&u, 0)
@@ -211,7 +207,6 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	case orphaned && sets.IsSet():
 		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", api.Redact(c.Key))
 	}
-	upgraded, unknown := v.upgraded()
 	blocks := u.Block != nil && *u.Block != ""
 	updates := make([]ledger.Update, len(values))
 	for i, value := range values {
@@ -220,13 +215,7 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		}
 		u.Value, u.Literal = value, s.isLiteral(c, value)
 		updates[i] = u
-		updates[i].Terms.Network = upgraded && blocks && s.coversAll(c, value, values)
-	}
-	blocksNetwork := blocks && network.isWide()
-	if blocksNetwork && (!network.counted || unknown != nil) {
-		if err := v.require("blocks of networks"); err != nil {
-			return nil, err
-		}
+		updates[i].Terms.Network = blocks && s.coversAll(c, value, values)
 	}
 	return append(updates, s.leftovers(c, network, values)...), nil
 }
@@ -234,17 +223,11 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 // overridesOf validates the overrides of a change and returns them in their stored form. If c.Clear
 // is set, the result also removes the other overrides of the account that the parameter value
 // identifies.
-func (s *Service) overridesOf(c *Change, value string, n network, v versions) (overrides []ledger.Override, _ error) {
+func (s *Service) overridesOf(c *Change, value string, n network) (overrides []ledger.Override, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
 		o, err := s.override(c, name, value)
 		if err == nil && o.IsSet() {
 			err = n.checkOverride(name)
-		}
-		if err == nil && o.Until != 0 {
-			err = v.withExpiringOverrides().require("overrides with an expiry")
-		}
-		if err == nil && o.IsSet() {
-			err = v.require("overrides")
 		}
 		if err != nil {
 			return nil, err

@@ -33,9 +33,6 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 		return out, err
 	}
 	values, err := InOneSet(s.Limiter, func() ([]string, error) { return s.erasedValues(key, value) })
-	if err == nil {
-		err = s.withVersions(ctx, func(v versions) error { return v.require("erasures") })
-	}
 	if err != nil {
 		return out, err
 	}
@@ -109,7 +106,7 @@ func (s *Service) purge() {
 // key still has the same source. It also does if no limit has the grant's own name any more,
 // because the customer could not be erased otherwise.
 func (s *Service) isRename(g *ledger.Grant, part int, erasedIn ledger.Sources) bool {
-	if g.Source != 0 && erasedIn.MayHave(g.Source) { // older releases record no source
+	if g.Source != 0 && erasedIn.MayHave(g.Source) { // a stored grant may have no source
 		return true
 	}
 	l := s.Limiter.Find(g.Limit)

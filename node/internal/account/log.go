@@ -25,11 +25,8 @@ type Log interface {
 // exported field, because that would make it part of the public API.
 func UseLog(s *Service, log Log) { s.log = log }
 
-// Errors of Log.WriteGrant.
-var (
-	ErrNoLog   = errors.New("account: an older release coordinates strict limits")
-	ErrInDoubt = errors.New("account: the write may or may not be committed")
-)
+// ErrInDoubt is returned by Log.WriteGrant if the leader has not confirmed a write.
+var ErrInDoubt = errors.New("account: the write may or may not be committed")
 
 // GrantWrite is a top-up or a revocation.
 type GrantWrite struct {

@@ -28,7 +28,7 @@ func ImportNeed(s *Service, changes []Change) (need memory.Need) {
 	byKey := map[string]int64{}
 	for i := range changes {
 		byKey[changes[i].Key]++
-		updates, _ := s.updatesOf(&changes[i], versions{}) // Apply reports the error
+		updates, _ := s.updatesOf(&changes[i]) // Apply reports the error
 		for j := range updates {
 			known := s.Customers.Account(updates[j].Key, updates[j].Value)
 			written := known.Write(&updates[j], 0)

@@ -2,7 +2,6 @@
 // erasures. It validates a write, applies it in memory, and returns once the write is durable.
 //
 //	service.go  the Service, and the steps common to all writes
-//	versions.go the features that the members' releases support
 //	change.go   plans, blocks and overrides
 //	block.go    the note of a block, and expiries
 //	network.go  customers that are networks
@@ -19,7 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
@@ -43,11 +41,8 @@ type Service struct {
 	Customers    *plan.Customers
 	Reservations *reserve.Reservations
 
-	// The following fields are nil if the Service runs outside a node. Writes then stay in memory,
-	// and only writes that older nodes understand are accepted.
+	// The following fields are nil if the Service runs outside a node. Writes then stay in memory.
 	Commit        durable.Commit
-	Members       func() []gossip.Member
-	VersionKnown  func(gossip.Member) bool
 	Starting      func() bool // reports whether the node is running but has not caught up yet
 	LacksMajority func() bool
 

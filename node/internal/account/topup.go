@@ -40,7 +40,7 @@ var ErrReloaded = errors.New("the limits have changed")
 // Granted is the outcome of a top-up or a revocation.
 type Granted struct {
 	durable.Receipt
-	ID         string // empty if the top-up was stored in the format of older nodes, which has no IDs
+	ID         string
 	Tokens     int64
 	Again      bool // the request repeats an earlier one, so nothing changed
 	Idempotent bool // retrying the request would not grant the tokens twice
@@ -72,25 +72,18 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	}
 	var w write
 	var out Granted
-	err := s.withVersions(ctx, func(v versions) (err error) {
-		if s.isStrictQuota(g.Limit) && v.older == nil {
-			if out, err = s.writeToLog(ctx, g, &w); !errors.Is(err, ErrNoLog) {
-				return err
-			}
-		}
-		out, err = s.writeHere(g, v, &w)
-		return err
-	})
+	var err error
+	if s.isStrictQuota(g.Limit) {
+		out, err = s.writeToLog(ctx, g, &w)
+	} else {
+		out, err = s.writeHere(g, &w)
+	}
 	if err != nil {
 		return out, err
 	}
 	out.Receipt, err = s.commit(ctx, &w)
 	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && !out.Idempotent { // a plain retry would count again
-		advice := " only if the top-up is missing after a crash"
-		if out.ID != "" {
-			advice = " with the header Idempotency-Key: " + out.ID
-		}
-		err = &api.Refusal{Status: refusal.Status, Detail: refusal.Detail + advice}
+		err = &api.Refusal{Status: refusal.Status, Detail: refusal.Detail + " with the header Idempotency-Key: " + out.ID}
 	}
 	return out, err
 }
@@ -107,23 +100,12 @@ func (s *Service) checkNoAllowance(g *GrantWrite) error {
 }
 
 // writeHere applies g to this node's memory, without the log, and adds the changed records to w.
-func (s *Service) writeHere(g GrantWrite, v versions, w *write) (Granted, error) {
+func (s *Service) writeHere(g GrantWrite, w *write) (Granted, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d, err := s.decide(g)
 	if err != nil {
 		return Granted{}, err
-	}
-	if d.quota != nil {
-		upgraded, err := v.upgraded()
-		if err != nil {
-			return Granted{}, err
-		}
-		if !upgraded {
-			err := limiter.StoreTopUp(s.Limiter, d.quota, g.Key, g.Tokens)
-			s.addBuckets(w, s.Limiter.Batch(d.quota, g.Key), map[string]bool{g.Key: true})
-			return Granted{Tokens: g.Tokens, DebtPaid: d.DebtPaid}, err
-		}
 	}
 	if d.grant != nil {
 		if err := s.Customers.WriteGrant(d.grant); err != nil {

@@ -52,7 +52,7 @@ func (s *Service) HandOver(ctx context.Context) {
 }
 
 // willSave waits until a voter has acknowledged the changes that were queued up to the given time,
-// and reports whether the voter promises to save them. Older releases reject the call.
+// and reports whether the voter promises to save them.
 func (s *Service) willSave(ctx context.Context, voter gossip.Member, queued time.Time) bool {
 	member := true
 	v := s.awaitView(ctx, func(v *gossip.View) bool {

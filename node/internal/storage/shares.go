@@ -26,8 +26,7 @@ const (
 	maxSetBack = time.Second
 )
 
-// savedShares is the part of the clock file that has the shares. Older releases ignore it, and drop
-// it with their first write.
+// savedShares is the part of the clock file that has the shares.
 type savedShares struct {
 	Windows map[string]float64 `json:"windows,omitempty"` // see limit.ShareOf
 	At      int64              `json:"at_ms"`             // when the node last had them, in Unix milliseconds by the machine's clock

@@ -49,7 +49,7 @@ type Terms struct {
 func (t Terms) Ended(now crdt.Stamp) bool { return t.Until != 0 && t.Until <= now }
 
 // compare orders registers by stamp, and breaks ties by their other fields. A write ranks above the
-// copy of itself that an older node has relayed, which has the same stamp but has lost its Terms.
+// copy of itself in the legacy format, which has the same stamp but has lost its Terms.
 func (r Register) compare(o Register) int {
 	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Until, o.Until),
 		cmp.Compare(wire.Bit(r.Network), wire.Bit(o.Network)), cmp.Compare(r.Replaces, o.Replaces))
@@ -98,8 +98,8 @@ func (o Override) AsOf(now crdt.Stamp) Override {
 	return o
 }
 
-// replaces reports whether o wins against old in a merge. An older node turns an override with an
-// expiry into a tombstone with the same stamp, so in such a tie the override wins.
+// replaces reports whether o wins against old in a merge. Stored data may have a tombstone in place
+// of an override with an expiry, with the same stamp. In such a tie the override wins.
 func (o Override) replaces(old Override) bool {
 	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Until, old.Until), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
 	if order != 0 {
@@ -117,8 +117,8 @@ type Account struct {
 	// Literal means that the value in Name only looks like a hash: the key was not hashed when the
 	// account was created.
 	Literal bool
-	// IsHash means that the value in Name is known to be a hash. Older releases set neither IsHash
-	// nor Literal.
+	// IsHash means that the value in Name is known to be a hash. A stored account may have neither
+	// IsHash nor Literal.
 	IsHash bool
 }
 

@@ -23,7 +23,7 @@ import (
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked  10: source
 //	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits  7: sources
 //
-// A release that does not know fields 6 to 9 of an override therefore reads an override with an
+// A reader that does not know fields 6 to 9 of an override therefore reads an override with an
 // expiry as removed, rather than as permanent.
 const format = 8
 

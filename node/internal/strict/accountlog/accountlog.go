@@ -67,8 +67,6 @@ func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Com
 		switch {
 		case w.Set != nil && w.Set != set:
 			return account.Committed{}, account.ErrReloaded
-		case route.Way == group.Legacy:
-			return account.Committed{}, account.ErrNoLog
 		case route.Way == group.Fail:
 			return account.Committed{}, errNoLeader
 		case route.Way == group.Wait:

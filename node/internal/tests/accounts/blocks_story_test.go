@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -169,41 +168,6 @@ func TestOverridesOfZeroAndUnlimited(t *testing.T) {
 		a.OK(`PUT /-/plans/org=zero {"overrides":{"daily":null}}`, `PUT /-/plans/org=free {"overrides":{"daily":null}}`)
 		b.OK("POST /v1/take/daily/zero?cost=20")
 		b.Want("POST /v1/take/daily/free", "^429 ")
-	})
-}
-
-func TestNewKindsOfBlocksWaitForOlderNodes(t *testing.T) {
-	harness.Story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
-		a := nodes[0]
-		harness.PartsOf(a.Node).Accounts().Members = func() []gossip.Member { return []gossip.Member{{Node: "old", Version: 2}} }
-		harness.PartsOf(a.Node).Accounts().VersionKnown = func(gossip.Member) bool { return true }
-		for _, request := range []string{"org=a?blocked=x&blocked_for=1h", "ip=10.0.0.0%2F8?blocked=x", "ip=2001:db8::%2F48?blocked=x", `org=a {"overrides":{"daily":0}}`, `org=a {"overrides":{"daily":"unlimited"}}`} {
-			a.Want("PUT /-/plans/"+request, "^409 .*these nodes: old")
-		}
-		a.OK("PUT /-/plans/ip=2001:db8::%2F64?blocked=x", "PUT /-/plans/ip=10.0.0.0%2F8?blocked=")
-	})
-}
-
-func TestAnUnknownVersionIsNotAnOldVersion(t *testing.T) {
-	harness.Story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
-		a, announces := nodes[0], time.Now().Add(time.Hour)
-		harness.PartsOf(a.Node).Accounts().Members = func() []gossip.Member {
-			if time.Now().Before(announces) {
-				return []gossip.Member{{Node: "new"}}
-			}
-			return []gossip.Member{{Node: "new", Version: gossip.Version}}
-		}
-		requests := []string{"POST /v1/topup/daily/acme?tokens=5", "PUT /-/plans/org=a?blocked=x&blocked_for=1h", "PUT /-/plans/ip=10.0.0.0%2F8?blocked=x",
-			`PUT /-/plans/org=a {"overrides":{"daily":0}}`, "POST /-/erase/org=b"}
-		for _, request := range requests {
-			a.Want(request, "^503 .*not known yet: new", "invoice")
-		}
-		a.OK("PUT /-/plans/org=a?blocked=x") // every release understands this
-		for _, request := range requests {
-			announces = time.Now().Add(time.Second)
-			a.Want(request, "^200 ", "invoice")
-		}
-		a.Want(requests[0], `"topped_up":5,.*"again":true`, "invoice")
 	})
 }
 

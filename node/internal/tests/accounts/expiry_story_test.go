@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/plan"
@@ -203,8 +202,6 @@ func TestInvalidExpiriesOfOverridesAreRejected(t *testing.T) {
 		for cells, want := range map[string]string{"5 for ever,": "invalid for", "5 until noon,": "invalid expiry", "- for 1h,": "removal", "5 for 1h,1/s for 2h": "different expiries"} {
 			a.Want("POST /-/plans org,burst,burst.refill_rate\na,"+cells, "^400 .*line 2: .*"+want)
 		}
-		harness.PartsOf(a.Node).Accounts().Members = func() []gossip.Member { return []gossip.Member{{Node: "old", Version: 3}} }
-		a.Want(`PUT /-/plans/org=a {"overrides":{"daily":`+trial+"}}", "^409 .*overrides with an expiry .*these nodes: old")
 		a.Want("GET /-/plans", `"customers":\[\]`)
 		a.OK(`PUT /-/plans/org=a {"overrides":{"daily":5}}`)
 	})

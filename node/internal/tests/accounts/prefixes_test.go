@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -35,6 +35,20 @@ type prefixStory struct {
 	version uint64
 }
 
+// storeUnmarkedBlock blocks an address without ledger.Terms.Network, as older releases did.
+func (s *prefixStory) storeUnmarkedBlock(address string) {
+	accounts := harness.PartsOf(s.Node).Accounts()
+	values, _, err := account.Entries(accounts, &account.Change{Key: "net", Value: address, Blocked: new("old")})
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	for _, value := range values {
+		if _, err := accounts.Customers.Set("net", value, func(plan, _ string) (string, string) { return plan, "old" }); err != nil {
+			s.T.Fatal(err)
+		}
+	}
+}
+
 // eachPrefixCase plays a story for both address families, with blocks stored as this release and as
 // older releases store them.
 func eachPrefixCase(t *testing.T, source string, play func(s *prefixStory)) {
@@ -43,14 +57,11 @@ func eachPrefixCase(t *testing.T, source string, play func(s *prefixStory)) {
 			harness.Story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 				s := &prefixStory{Operator: nodes[0], prefixCase: c, version: 1}
 				s.edit(source)
-				accounts := harness.PartsOf(s.Node).Accounts()
-				members, known := accounts.Members, accounts.VersionKnown
 				if older {
-					accounts.Members = func() []gossip.Member { return []gossip.Member{{Node: "old", Version: 2}} }
-					accounts.VersionKnown = func(gossip.Member) bool { return true }
+					s.storeUnmarkedBlock(c.inside)
+				} else {
+					s.OK("PUT " + entry(c.inside) + "?blocked=old")
 				}
-				s.OK("PUT " + entry(c.inside) + "?blocked=old")
-				accounts.Members, accounts.VersionKnown = members, known
 				s.want(c.inside, "^403 ")
 				play(s)
 			})

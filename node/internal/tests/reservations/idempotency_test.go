@@ -10,11 +10,9 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
-	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -137,28 +135,6 @@ func TestIdempotentChargeAcrossPartition(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestIdempotencyKeyIsIgnoredWithOlderMembers(t *testing.T) {
-	harness.Story(t, 1, fmt.Sprintf(keyedLimits, false), func(_ *memnet.Network, nodes []*harness.Operator) {
-		mixed := new(reserve.Reservations)
-		mixed.Upgraded = func() bool { return false }
-		s := decision.Service{Limiter: nodes[0].Limiter, Reservations: mixed}
-		for range 2 {
-			var res decision.Result
-			if err := s.Do(&decision.Request{Name: "quota", Key: "acme", IdempotencyKey: "k"}, &res); err != nil || res.Key != decision.KeyIgnored {
-				t.Errorf("status %d, %v", res.Key, err)
-			}
-		}
-		if s.Refund(&decision.Request{Name: "quota", Key: "acme", IdempotencyKey: "never taken"}, new(decision.Result)) == nil {
-			t.Error("a refund has succeeded without its key")
-		}
-		nodes[0].WantUsage("org=acme", 2, 0)
-		if err := s.Refund(&decision.Request{Name: "quota", Key: "acme"}, new(decision.Result)); err != nil {
-			t.Error(err)
-		}
-		nodes[0].WantUsage("org=acme", 1, 0)
-	})
 }
 
 func TestIdempotencyArgumentsYieldToConfiguredNames(t *testing.T) {
