@@ -50,8 +50,7 @@ type HeaderCondition struct {
 func (d *Definition) Conditional() bool { return len(d.When) > 0 || len(d.Unless) > 0 }
 
 // HasExtendedKey reports whether the key comes from a query parameter or a cookie, or is
-// lower-cased. Older nodes, which read limits only in the text format (see settext.go), would count
-// such a key differently.
+// lower-cased.
 func (d *Definition) HasExtendedKey() bool {
 	for part := range strings.SplitSeq(d.Key, "+") {
 		if _, place, named := strings.Cut(part, ":"); named {

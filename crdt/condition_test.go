@@ -26,7 +26,7 @@ func TestConditionsHaveOneEncoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	sameConditions := reflect.DeepEqual(back.Limits[0].When, d.When) && reflect.DeepEqual(back.Limits[0].Unless, d.Unless)
-	if !s.Tagged() || entry.Conditional() || !sameConditions {
+	if !s.tagged || entry.Conditional() || !sameConditions {
 		t.Errorf("decoded as %+v", back)
 	}
 	if _, err := DecodeSet([]byte(strings.Replace(string(s.Bytes()), "GET", "get", 1))); err == nil {
@@ -87,7 +87,7 @@ func TestNewKeySourcesUseTheTaggedFormat(t *testing.T) {
 		d := define(t, "a", 10, "1")
 		d.Key = key
 		names, _ := d.KeyNames()
-		if tagged := newSet(t, 0, 1, d).Tagged(); tagged != (want != "") || tagged && strings.Join(names, " ") != want {
+		if tagged := newSet(t, 0, 1, d).tagged; tagged != (want != "") || tagged && strings.Join(names, " ") != want {
 			t.Errorf("%s: tagged %v, with the names %q", key, tagged, names)
 		}
 	}

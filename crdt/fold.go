@@ -18,8 +18,8 @@ import (
 // merge by their maximum, so nothing counts twice. Nothing is lost either, as long as one copy has
 // all of the periods that are folded.
 //
-// Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it
-// with a copy from before the fold. Join repairs what they send. The slots that they open after the
+// A bucket that a release up to d343fc4 has stored can count usage twice, if that release merged it
+// with a copy from before the fold. Join repairs it. The slots that such a release opened after the
 // first fold have no tag, and are never folded.
 var (
 	foldSteps    = SlotID{Serial: 16} // a note (see reserved_slots.go) with the number of compaction steps so far

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would
-// give each address its own bucket.
+// hasIdentityKey reports whether a part of the key is a claim or an IPv4 network.
 func (d *Definition) hasIdentityKey() bool {
 	_, places := d.KeyNames()
 	return slices.ContainsFunc(places, func(place string) bool {

@@ -7,22 +7,6 @@ import (
 	"testing"
 )
 
-func TestClaimsAndNetworksNeedALaterVersion(t *testing.T) {
-	office := []Condition{{Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}}
-	for _, test := range []struct {
-		d    Definition
-		want int
-	}{
-		{Definition{Key: "user:claim=sub"}, 8}, {Definition{Key: "net:ip=64/24+method"}, 8}, {Definition{Key: "claim:header=X-Claim+ip=48"}, 0},
-		{Definition{When: []Condition{{Claims: []HeaderCondition{{Name: "sub"}}}}}, 8}, {Definition{Unless: office}, 8},
-	} {
-		test.d.Name, test.d.Capacity = "a", Token
-		if got := test.d.NeedsVersion(); got != test.want {
-			t.Errorf("%+v needs version %d, want %d", test.d, got, test.want)
-		}
-	}
-}
-
 func TestTheIdentityFormatKeepsItsBytes(t *testing.T) {
 	conditions := []Condition{
 		{Methods: []string{"GET"}, Claims: []HeaderCondition{{Name: "/a", Values: []string{"b"}, Expressions: []string{"c"}}}},

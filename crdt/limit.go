@@ -84,11 +84,9 @@ type Definition struct {
 
 	CountWhen *CountWhen // nil: the limit takes the cost of every request that it allows
 
-	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
-	//
-	// Deprecated: Use the fields of Settings.
-	Later      string
-	normalized string // Later, as Normalize left it
+	// spelling is Settings as they were read from the text format, or "" if that was their canonical
+	// spelling. It lets a stored set encode to the same bytes, and so keep its hash.
+	spelling string
 
 	customLength time.Duration // of a Custom window, see Interval
 
@@ -167,25 +165,20 @@ func EmptyPlan(name string) Definition {
 	return Definition{Capacity: Token, MaxBuckets: 1}.ForPlan(name)
 }
 
-// ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count. The other
-// fields that it copies are those that releases copy, so that a set keeps its hash.
+// ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only
+// its capacity and its rate count. The other fields that it copies are part of the set's hash, so
+// they must not change.
 func (d Definition) ForPlan(plan string) Definition {
-	d = Definition{
+	return Definition{
 		Name: d.Name + "@" + plan, Capacity: d.Capacity, Rate: d.Rate, Settings: Settings{PlanEntry: true},
 		Window: d.Window, customLength: d.customLength, Zone: d.Zone, Policy: d.Policy, TTL: d.TTL, MaxBuckets: d.MaxBuckets, Backup: d.Backup,
 		Key: d.Key, Shadow: d.Shadow, WarnAt: d.WarnAt, Present: d.Present,
 	}
-	d.Normalize()
-	return d
 }
 
 // OfPlan returns the limit and the plan that a definition belongs to; false if it is a limit itself, or has unknown settings.
 func (d *Definition) OfPlan() (limit, plan string, ok bool) {
-	entry := *d
-	if d.Later != d.normalized {
-		entry.Normalize()
-	}
-	if !entry.PlanEntry || entry.Unknown() != "" {
+	if !d.PlanEntry || d.Unknown() != "" {
 		return "", "", false
 	}
 	return strings.Cut(d.Name, "@")

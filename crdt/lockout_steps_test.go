@@ -69,7 +69,7 @@ func FuzzLockoutSteps(f *testing.F) {
 			return
 		}
 		back, err := DecodeSet(set.Bytes())
-		if err != nil || !slices.Equal(back.Limits[0].Lockouts(), d.Lockouts()) || !slices.IsSorted(d.Lockouts()) || (back.NeedsVersion() == 4) != (len(v) >= 8) {
+		if err != nil || !slices.Equal(back.Limits[0].Lockouts(), d.Lockouts()) || !slices.IsSorted(d.Lockouts()) {
 			t.Errorf("%v: %v", d.Lockouts(), err)
 		}
 	})

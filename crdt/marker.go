@@ -1,8 +1,8 @@
 package crdt
 
 // Marker identifies a slot in a quota's bucket that records which webhook events have been
-// delivered. The slot has writer 0 and equal P and N, so it does not affect the usage, merges by
-// its maximum, and is passed on by older nodes.
+// delivered. The slot has writer 0 and equal P and N, so it does not affect the usage, and merges by
+// its maximum.
 //
 // Marker values only grow. To clear them, a reset starts a new epoch, whose number is stored in the
 // high bits of the value.

@@ -33,7 +33,7 @@ func TestMarkersSurviveGenerationsAndRestores(t *testing.T) {
 	d, b := markedQuota()
 	b.Regenerate(d, 0)
 	empty := Bucket{Gen: d.First}
-	restored := empty.Restored(&b, time.Now())
+	restored := empty.Restored(&b, time.Now(), Owed{})
 	for name, b := range map[string]Bucket{"regenerated": b, "restored": restored} {
 		if b.Marked(MarkWarned) != 96 || b.Marked(MarkExhausted) != 100 || b.Used() != 100*Token {
 			t.Errorf("%s: %+v", name, b)
@@ -46,7 +46,7 @@ func TestABackupOfAnotherClusterDoesNotMarkALiveBucket(t *testing.T) {
 	live := NewBucket(0)
 	live.Charge(d, 0, 5*Token, SlotID{2, 1})
 	live.SetMark(MarkWarned, 3)
-	if got := live.Restored(&backup, time.Now()); got.Used() != 105*Token || got.Marked(MarkWarned) != 3 {
+	if got := live.Restored(&backup, time.Now(), Owed{}); got.Used() != 105*Token || got.Marked(MarkWarned) != 3 {
 		t.Errorf("used %v and warned %d, want 105 and 3", got.Used(), got.Marked(MarkWarned))
 	}
 }

@@ -26,16 +26,6 @@ const (
 // nodes that use a new bucket at the same moment disagree on who was first.
 const maxAncestors = 3
 
-// Restored returns the bucket that the caller must join with b to restore backup, whose creation
-// time is the parameter made. b and backup must belong to the same window of a quota. If the key
-// has no live bucket, b must be an empty bucket in the first generation of that window.
-//
-// A backup that has the same history as b is returned unchanged. Any other backup adds its usage
-// and top-ups, minus what earlier backups from the same origin have already added.
-func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
-	return b.RestoredLess(backup, made, Owed{})
-}
-
 // Owed holds the amounts that the reservations in a backup have yet to refund to a bucket. A
 // pending charge is negative.
 type Owed struct {
@@ -44,11 +34,17 @@ type Owed struct {
 	Known Milli // what the restored reservations owed in an earlier backup that was also restored
 }
 
-// RestoredLess is like Restored for a backup whose usage includes the estimates of reservations.
-// Estimates of ended reservations are not added. Estimates of open reservations are added, but not
-// recorded as usage from the origin: this cluster will refund them, so restoring a later backup
-// must not refund them again.
-func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket {
+// Restored returns the bucket that the caller must join with b to restore backup, whose creation
+// time is the parameter made. b and backup must belong to the same window of a quota. If the key
+// has no live bucket, b must be an empty bucket in the first generation of that window.
+//
+// A backup that has the same history as b is returned unchanged if nothing is owed. Any other backup
+// adds its usage and top-ups, minus what earlier backups from the same origin have already added.
+//
+// The backup's usage includes the estimates of reservations. Estimates of ended reservations are not
+// added. Estimates of open reservations are added, but not recorded as usage from the origin: this
+// cluster will refund them, so restoring a later backup must not refund them again.
+func (b *Bucket) Restored(backup *Bucket, made time.Time, owed Owed) Bucket {
 	origin, again := b.originOf(backup)
 	if b.HasHistoryOf(backup) {
 		next := b.Clone()

@@ -57,7 +57,7 @@ func (h *quotaCopy) change(r *rand.Rand) {
 
 func (h *quotaCopy) restore(backup Bucket, made int) {
 	backup = backup.Clone()
-	next := h.Restored(&backup, time.Unix(int64(1+made), 0))
+	next := h.Restored(&backup, time.Unix(int64(1+made), 0), Owed{})
 	h.Join(&next)
 }
 

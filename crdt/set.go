@@ -11,9 +11,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// MaxGroup is the most limits that a group can have while nodes of the first two releases are in the cluster. See MaxGroupSize.
-const MaxGroup = 16
-
 // Bounds of a set.
 const (
 	MaxLimits    = 1000
@@ -83,7 +80,6 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 	slices.SortFunc(s.Limits, func(a, b Definition) int { return strings.Compare(a.Name, b.Name) })
 	for i := range s.Limits {
 		d := &s.Limits[i]
-		d.Normalize()
 		d.exempt = newNetworks(d.Exempt)
 	}
 	s.tagged = !fitText(s.Limits)
@@ -102,20 +98,14 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 // Bytes returns the encoded set, which must not be changed.
 func (s *Set) Bytes() []byte { return s.wire }
 
-// Tagged reports whether the set needs the tagged format, which nodes read from gossip version TaggedSince on.
-func (s *Set) Tagged() bool { return s.tagged }
-
-// NeedsVersion returns the lowest gossip version whose nodes read the set and enforce all its limits, or 0 if all do.
+// NeedsVersion returns the lowest gossip version whose nodes enforce all limits of the set, or 0 if
+// every node that can join the cluster does.
 func (s *Set) NeedsVersion() int { return s.needs }
 
 // neededVersion computes NeedsVersion.
-func (s *Set) neededVersion() int {
-	if !s.tagged {
-		return 0
-	}
-	version := TaggedSince
+func (s *Set) neededVersion() (version int) {
 	for i := range s.Limits {
-		version = max(version, s.Limits[i].NeedsVersion())
+		version = max(version, s.Limits[i].needsVersion())
 	}
 	return version
 }
@@ -186,7 +176,7 @@ func (d *Definition) validate() error {
 		return fail("lockout must be 1s to 365d, and does not apply to a concurrency limit")
 	case !d.hasValidSteps():
 		return fail(fmt.Sprintf("lockout must have at most %d durations of 1s to 365d, none shorter than the one before", MaxLockoutSteps))
-	case d.Rate == Rate{} && d.Window == NoWindow && d.Sliding == 0 && d.Later == "" && d.Unknown() == "":
+	case d.Rate == Rate{} && d.Window == NoWindow && d.Sliding == 0 && d.spelledWords() == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():
 		return fail("a window cannot have a refill rate")

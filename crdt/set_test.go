@@ -71,7 +71,7 @@ func TestADifferentLimitIsNotTheSame(t *testing.T) {
 		"shadow":      func(d *Definition) { d.Shadow = true },
 		"warn_at":     func(d *Definition) { d.WarnAt = 80 },
 		"warn_more":   func(d *Definition) { d.WarnAt, d.WarnMore = 80, []uint8{95} },
-		"later":       func(d *Definition) { d.Later = "counts" },
+		"unknown":     func(d *Definition) { d.UnknownWords = "counts" },
 		"backup":      func(d *Definition) { d.Backup = &Backup{Token, rate(t, "1")} },
 	} {
 		d := d
@@ -173,8 +173,8 @@ func TestNewerSettingsUseTheTaggedFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		if back, err := DecodeSet(s.Bytes()); err != nil || !s.Tagged() || !back.Same(s) || back.Limits[0].Lockout != defs[0].Lockout {
-			t.Errorf("%s: tagged %v, %v", name, s.Tagged(), err)
+		if back, err := DecodeSet(s.Bytes()); err != nil || !s.tagged || !back.Same(s) || back.Limits[0].Lockout != defs[0].Lockout {
+			t.Errorf("%s: tagged %v, %v", name, s.tagged, err)
 		}
 	}
 }

@@ -25,26 +25,26 @@ type setting struct {
 	tag    uint64                        // 0 if the field has a fixed position in the text and tagged formats; see Definition.encode
 	encode func(*Definition) []byte      // returns nil if the setting is not used
 	decode func(d *Definition, v []byte) // may ignore a malformed value: DecodeSet then rejects the set, because it encodes to other bytes
-	since  int                           // the first gossip version that enforces the tag; 0 if every version with tags does. See NeedsVersion
+	since  int                           // the first gossip version that enforces the tag; 0 if every node that can join the cluster does
 
-	inText   bool                   // the frozen text format has a word for it, see settext.go
-	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil
-	fastPath bool                   // the fast path may ignore the setting, see NeedsFullDecision; implied if tag is 0
+	inText    bool                   // the frozen text format has a word for it, see settext.go
+	notInText func(*Definition) bool // reports a value that the text format does not allow; may be nil
+	fastPath  bool                   // the fast path may ignore the setting, see NeedsFullDecision; implied if tag is 0
 }
 
 // settings has a row for every replicated field of Definition. Tags are a stored format, and are
 // never reused.
 var settings = []setting{
 	{field: "Name"},
-	{field: "Capacity", tooNew: func(d *Definition) bool { return d.Capacity == 0 || d.Capacity == Unlimited }},
-	{field: "Rate", tooNew: func(d *Definition) bool { return !d.Rate.isDecimal() }},
-	{field: "Window", tooNew: func(d *Definition) bool { return d.Window == Custom }}, // also tags 6 and 7
+	{field: "Capacity", notInText: func(d *Definition) bool { return d.Capacity == 0 || d.Capacity == Unlimited }},
+	{field: "Rate", notInText: func(d *Definition) bool { return !d.Rate.isDecimal() }},
+	{field: "Window", notInText: func(d *Definition) bool { return d.Window == Custom }}, // also tags 6 and 7
 	{field: "Zone"},
 	{field: "Policy"},
 	{field: "TTL"},
 	{field: "MaxBuckets"},
-	{field: "Backup", tooNew: func(d *Definition) bool { return d.Backup != nil && !d.Backup.Rate.isDecimal() }},
-	{field: "Key", tooNew: func(d *Definition) bool { return d.HasExtendedKey() || d.hasHostKey() || d.hasIdentityKey() }},
+	{field: "Backup", notInText: func(d *Definition) bool { return d.Backup != nil && !d.Backup.Rate.isDecimal() }},
+	{field: "Key", notInText: func(d *Definition) bool { return d.HasExtendedKey() || d.hasHostKey() || d.hasIdentityKey() }},
 	{field: "Groups"},
 	{field: "Shadow"},
 	{field: "WarnAt"},
@@ -55,7 +55,7 @@ var settings = []setting{
 	{field: "InFlight", tag: 2, inText: true,
 		encode: func(d *Definition) []byte { return valueIf(d.InFlight, "") },
 		decode: func(d *Definition, _ []byte) { d.InFlight = true }},
-	{field: "MaxRate", tag: 3, inText: true, tooNew: func(d *Definition) bool { return !d.MaxRate.isDecimal() },
+	{field: "MaxRate", tag: 3, inText: true, notInText: func(d *Definition) bool { return !d.MaxRate.isDecimal() },
 		encode: func(d *Definition) []byte { return encodeMaxRate(d.MaxRate) },
 		decode: func(d *Definition, v []byte) { d.MaxRate = decodeMaxRate(v) }},
 	{field: "Exempt", tag: 4, inText: true,
@@ -90,31 +90,31 @@ var settings = []setting{
 	{field: "Unless", tag: 12, fastPath: true,
 		encode: func(d *Definition) []byte { return basicConditions.encode(d.Unless) },
 		decode: func(d *Definition, v []byte) { d.Unless = basicConditions.decode(v) }},
-	{field: "When", tag: 13, since: 4, fastPath: true, // instead of tag 11
+	{field: "When", tag: 13, fastPath: true, // instead of tag 11
 		encode: func(d *Definition) []byte { return extendedConditions.encode(d.When) },
 		decode: func(d *Definition, v []byte) { d.When = extendedConditions.decode(v) }},
-	{field: "Unless", tag: 14, since: 4, fastPath: true, // instead of tag 12
+	{field: "Unless", tag: 14, fastPath: true, // instead of tag 12
 		encode: func(d *Definition) []byte { return extendedConditions.encode(d.Unless) },
 		decode: func(d *Definition, v []byte) { d.Unless = extendedConditions.decode(v) }},
-	{field: "LockoutMore", tag: 15, since: 4,
+	{field: "LockoutMore", tag: 15,
 		encode: func(d *Definition) []byte { return encodeDurations(d.LockoutMore) },
 		decode: func(d *Definition, v []byte) { d.LockoutMore = decodeDurations(v) }},
-	{field: "Then", tag: 16, since: 5,
+	{field: "Then", tag: 16,
 		encode: func(d *Definition) []byte { return valueIf(d.Then != "", d.Then) },
 		decode: func(d *Definition, v []byte) { d.Then = string(v) }},
-	{field: "WarnBelow", tag: 17, since: 5, fastPath: true, // in decimal digits
+	{field: "WarnBelow", tag: 17, fastPath: true, // in decimal digits
 		encode: func(d *Definition) []byte { return valueIf(d.WarnBelow > 0, strconv.FormatInt(d.WarnBelow, 10)) },
 		decode: func(d *Definition, v []byte) { d.WarnBelow, _ = strconv.ParseInt(string(v), 10, 64) }},
-	{field: "When", tag: 18, since: identitySince, fastPath: true, // instead of tags 11 and 13
+	{field: "When", tag: 18, fastPath: true, // instead of tags 11 and 13
 		encode: func(d *Definition) []byte { return identityConditions.encode(d.When) },
 		decode: func(d *Definition, v []byte) { d.When = identityConditions.decode(v) }},
-	{field: "Unless", tag: 19, since: identitySince, fastPath: true, // instead of tags 12 and 14
+	{field: "Unless", tag: 19, fastPath: true, // instead of tags 12 and 14
 		encode: func(d *Definition) []byte { return identityConditions.encode(d.Unless) },
 		decode: func(d *Definition, v []byte) { d.Unless = identityConditions.decode(v) }},
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},
-	{field: "Sliding", tag: 21, since: slidingSince, fastPath: true, // seconds, in decimal digits
+	{field: "Sliding", tag: 21, fastPath: true, // seconds, in decimal digits
 		encode: func(d *Definition) []byte {
 			return valueIf(d.Sliding > 0, strconv.FormatInt(int64(d.Sliding/time.Second), 10))
 		},
@@ -122,7 +122,7 @@ var settings = []setting{
 			seconds, _ := strconv.ParseUint(string(v), 10, 32)
 			d.Sliding = time.Duration(seconds) * time.Second
 		}},
-	{field: "CountWhen", tag: 22, since: countWhenSince,
+	{field: "CountWhen", tag: 22,
 		encode: func(d *Definition) []byte { return d.CountWhen.encode() },
 		decode: func(d *Definition, v []byte) { d.CountWhen = decodeCountWhen(v) }},
 }
@@ -130,26 +130,15 @@ var settings = []setting{
 // uses reports whether s is a tagged setting that is set in the definition.
 func (d *Definition) uses(s *setting) bool { return s.tag != 0 && s.encode(d) != nil }
 
-// needsTags reports whether nodes that read only the text format would reject or misread the
-// definition, regardless of the length of its text.
+// needsTags reports whether the definition has a setting or a value that the text format does not
+// allow, regardless of the length of its text.
 func (d *Definition) needsTags() bool {
 	return len(d.unknownFields) > 0 ||
-		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.tooNew != nil && s.tooNew(d) })
+		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.notInText != nil && s.notInText(d) })
 }
 
-// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all
-// do. A definition that is too long for the text format needs TaggedSince even if the result is 0.
-// Set.NeedsVersion accounts for that.
-func (d *Definition) NeedsVersion() (version int) {
-	if d.needsTags() {
-		version = TaggedSince
-	}
-	if d.hasHostKey() {
-		version = hostKeySince
-	}
-	if d.hasIdentityKey() {
-		version = identitySince
-	}
+// needsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all do.
+func (d *Definition) needsVersion() (version int) {
 	for i := range settings {
 		if s := &settings[i]; s.since > version && d.uses(s) {
 			version = s.since

@@ -18,8 +18,7 @@ import (
 var notSettings = map[string]string{
 	"Present":       "never sent",
 	"Settings":      "its fields are checked",
-	"Later":         "mirrors Settings",
-	"normalized":    "mirrors Later",
+	"spelling":      "Settings as text",
 	"customLength":  "part of Window",
 	"exempt":        "an index of Exempt",
 	"unknownFields": "the settings of later versions",
@@ -79,13 +78,11 @@ func TestEverySettingReachesAPeer(t *testing.T) {
 		d := sample(t, f)
 		d.Name += "a"
 		d.Capacity += Token
-		d.Normalize()
 		for _, tagged := range []bool{true, d.needsTags()} {
 			var buf bytes.Buffer
 			d.encode(msgpack.NewEncoder(&buf), tagged)
 			r := wire.NewReader(buf.Bytes())
 			read := readDefinition(&r, tagged)
-			read.Normalize()
 			got, want := reflect.ValueOf(read).FieldByIndex(f.Index).Interface(), reflect.ValueOf(d).FieldByIndex(f.Index).Interface()
 			if f.Name == "WarnMore" && !tagged {
 				continue // the text format carries WarnMore only if WarnAt is set too
@@ -117,7 +114,8 @@ func TestSettingsDefaultToTheSafeSide(t *testing.T) {
 func TestReleasedTagsKeepTheirSettings(t *testing.T) {
 	for tag, field := range map[uint64]string{
 		1: "Amount", 2: "InFlight", 3: "MaxRate", 4: "Exempt", 5: "PlanEntry", 6: "Window", 7: "Window", 8: "WarnMore", 9: "UnknownWords",
-		10: "Lockout", 11: "When", 12: "Unless", 13: "When", 14: "Unless", 15: "LockoutMore", 20: "Strict",
+		10: "Lockout", 11: "When", 12: "Unless", 13: "When", 14: "Unless", 15: "LockoutMore", 16: "Then", 17: "WarnBelow",
+		18: "When", 19: "Unless", 20: "Strict", 21: "Sliding", 22: "CountWhen",
 	} {
 		if !slices.ContainsFunc(settings, func(s setting) bool { return s.tag == tag && s.field == field }) {
 			t.Errorf("tag %d is no longer that of %s", tag, field)
@@ -125,12 +123,28 @@ func TestReleasedTagsKeepTheirSettings(t *testing.T) {
 	}
 }
 
-// Nodes of gossip version 3 decode all tags, but enforce only the tags that existed when they were
-// released.
-func TestLaterTagsNeedALaterVersion(t *testing.T) {
+// The previous release decodes all tags, but enforces only those up to 22.
+func TestOnlyNewTagsNameAVersion(t *testing.T) {
 	for _, s := range settings {
-		if released := s.tag <= 12 || s.tag == 20; released != (s.since <= TaggedSince) {
+		if isNew := s.tag > 22; isNew != (s.since > 0) {
 			t.Errorf("%s, tag %d: since is %d", s.field, s.tag, s.since)
+		}
+	}
+}
+
+func TestASetNeedsTheVersionOfItsNewestSetting(t *testing.T) {
+	released := settings
+	t.Cleanup(func() { settings = released })
+	settings = slices.Clone(settings)
+	for i := range settings {
+		settings[i].since = map[string]int{"Lockout": 101, "Strict": 100}[settings[i].field]
+	}
+	plain, strict, both := define(t, "a", 10, "1"), define(t, "b", 10, "1"), define(t, "c", 10, "1")
+	strict.Strict = true
+	both.Strict, both.Lockout = true, time.Minute
+	for want, limits := range map[int][]Definition{0: {plain}, 100: {plain, strict}, 101: {plain, both, define(t, "d", 10, "1")}} {
+		if got := newSet(t, 0, 1, limits...).NeedsVersion(); got != want {
+			t.Errorf("the set needs version %d, want %d", got, want)
 		}
 	}
 }

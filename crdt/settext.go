@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// In the text format, which all releases read, a definition ends with up to 64 bytes of words, in
-// this order:
+// In the text format, a definition ends with up to 64 bytes of words, in this order:
 //
 //	plan                            Settings.PlanEntry; no other word of Settings may accompany it
 //	in_flight                       Settings.InFlight
@@ -16,32 +15,36 @@ import (
 //	…                               Settings.UnknownWords
 //	sized_by=caller most=100        Settings.MaxRate
 //	exempt=10.0.0.0/8,::/64         Settings.Exempt
-//	window=5h, or starts=17         a Window that the first release does not have
+//	window=5h, or starts=17         a Window that has no number of its own
 //	warn_at=90,95                   WarnMore
 //
-// A node passes on words that it does not know, and answers 501 for the limit. Definition.Later
-// shows the words of Settings to Go programs. The format is frozen: new settings get a tag in
-// settags.go.
+// A node passes on words that it does not know, and answers 501 for the limit. The format is frozen:
+// new settings get a tag in settags.go. Which sets use it is frozen too, because a set has only one
+// encoding, and DecodeSet rejects any other.
 const (
-	maxWords = 64 // bytes
-	planWord = "plan"
+	maxWords     = 64 // bytes
+	maxTextGroup = 16 // limits of a group
+	planWord     = "plan"
 )
 
-// Normalize makes Settings and the deprecated field Later agree. If Later was changed since the
-// last call, Settings is parsed from it. Otherwise Later is updated from Settings. NewSet
-// normalizes its copy of each definition.
-func (d *Definition) Normalize() {
-	parsed := parseWords(d.Later)
-	switch {
-	case d.Later != d.normalized:
-		d.Settings = parsed
-	case !d.sameKnown(parsed): // leave equivalent text as it is spelled, so that the set's hash does not change
-		d.Later = d.words()
+// setWords parses Settings from text, and keeps a spelling that is not canonical.
+func (d *Definition) setWords(text string) {
+	d.Settings = parseWords(text)
+	d.spelling = ""
+	if text != d.words() {
+		d.spelling = text
 	}
-	d.normalized = d.Later
 }
 
-// words returns the settings as text. parseWords is the reverse.
+// spelledWords returns Settings as setWords got them, unless they have been changed since.
+func (d *Definition) spelledWords() string {
+	if d.spelling != "" && d.sameKnown(parseWords(d.spelling)) {
+		return d.spelling
+	}
+	return d.words()
+}
+
+// words returns the settings in their canonical spelling. parseWords is the reverse.
 func (s *Settings) words() string {
 	var words []string
 	if s.PlanEntry {
@@ -109,11 +112,11 @@ func parseNetworks(text string) (nets []netip.Prefix, err error) {
 	return nets, nil
 }
 
-// text returns the words that end a normalized definition in the text format.
+// text returns the words that end a definition in the text format.
 func (d *Definition) text() string {
 	var words []string
-	if d.Later != "" {
-		words = append(words, d.Later)
+	if spelled := d.spelledWords(); spelled != "" {
+		words = append(words, spelled)
 	}
 	switch {
 	case d.Interval().Length() > 0:
@@ -131,10 +134,10 @@ func (d *Definition) text() string {
 	return strings.Join(words, " ")
 }
 
-// setText is the reverse of text. It parses the window and the warning thresholds, and stores the
-// other words in Later for Normalize to parse. If the result would not encode to the same text
-// again, a later version wrote it. In that case the whole text is stored in Later, where the window
-// and the thresholds count as unknown words, so that the set's encoding does not change.
+// setText is the reverse of text. It parses the window and the warning thresholds, and leaves the
+// other words to setWords. If the result would not encode to the same text again, setWords gets the
+// whole text. The window and the thresholds then count as unknown words, so that the set's encoding
+// does not change.
 func (d *Definition) setText(text string) {
 	read := *d
 	var rest []string
@@ -154,28 +157,25 @@ func (d *Definition) setText(text string) {
 			rest = append(rest, word)
 		}
 	}
-	read.Later = strings.Join(rest, " ")
+	read.setWords(strings.Join(rest, " "))
 	asWritten := read.Window.fixed() == d.Window && read.text() == text
-	d.Later = text
+	d.setWords(text)
 	if asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
 		*d = read
 	}
 }
 
-// fitText reports whether the normalized definitions can be encoded in the text format. If they do
-// not fit as written, it rewrites their Later fields in the canonical spelling and checks again. A
-// node that receives the tagged format only knows the canonical spelling, and must choose the same
-// format.
+// fitText reports whether the definitions can be encoded in the text format. If they do not fit as
+// spelled, it changes them to the canonical spelling and checks again. A node that receives the
+// tagged format only knows the canonical spelling, and must choose the same format.
 func fitText(defs []Definition) bool {
 	tooLarge := func(d Definition) bool { return d.needsTags() || len(d.text()) > maxWords }
-	smallGroups := largestGroup(defs) <= MaxGroup
+	smallGroups := largestGroup(defs) <= maxTextGroup
 	if smallGroups && !slices.ContainsFunc(defs, tooLarge) {
 		return true
 	}
 	for i := range defs {
-		d := &defs[i]
-		d.Later = d.words()
-		d.normalized = d.Later
+		defs[i].spelling = ""
 	}
 	return smallGroups && !slices.ContainsFunc(defs, tooLarge)
 }

@@ -12,8 +12,8 @@ import (
 const MaxExempt = 4000
 
 // Settings describes what a limit counts and for whom. The zero value counts the requests of all
-// callers. The struct holds exactly the settings that the deprecated Definition.Later mirrors as
-// text, so add new settings to Definition instead.
+// callers. The struct holds exactly the settings that parseWords reads from the frozen text
+// format, so add new settings to Definition instead.
 type Settings struct {
 	Amount    string         // counts: the name of an amount that each call supplies; "": requests
 	InFlight  bool           // in_flight: a concurrency limit, which counts open reservations and has no buckets

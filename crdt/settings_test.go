@@ -22,7 +22,7 @@ func quotaWith(s Settings) Definition {
 	return Definition{Name: "a", Capacity: Token, Window: Day, MaxBuckets: 1, Settings: s}
 }
 
-func TestLaterAndSettingsAgree(t *testing.T) {
+func TestWordsAndSettingsAgree(t *testing.T) {
 	for words, s := range map[string]Settings{
 		"":                 {},
 		"plan":             {PlanEntry: true},
@@ -32,33 +32,29 @@ func TestLaterAndSettingsAgree(t *testing.T) {
 		"counts=a sized_by=caller most=1/m exempt=10.0.0.0/8,::/64": {Amount: "a", MaxRate: rate(t, "1/m"), Exempt: prefixes("10.0.0.0/8", "::/64")},
 	} {
 		text := quotaWith(Settings{})
-		text.Later = words
+		text.setWords(words)
 		typed, fromText := newSet(t, 0, 1, quotaWith(s)), newSet(t, 0, 1, text)
-		if !reflect.DeepEqual(typed, fromText) || typed.Tagged() || typed.Limits[0].Later != words || !bytes.HasSuffix(typed.Bytes(), []byte(words)) {
+		if !reflect.DeepEqual(typed, fromText) || typed.tagged || !bytes.HasSuffix(typed.Bytes(), []byte(words)) {
 			t.Errorf("%q: typed %+v, from text %+v", words, typed, fromText)
 		}
 	}
 }
 
-func TestTheChangedOneOfLaterAndSettingsWins(t *testing.T) {
-	for want, change := range map[string]func(*Definition){
-		"b": func(d *Definition) { d.Later = "counts=b" },
-		"c": func(d *Definition) { d.Amount = "c" },
-		"":  func(d *Definition) { d.Later = "" },
-	} {
-		d := newSet(t, 0, 1, quotaWith(Settings{Amount: "a"})).Limits[0]
-		change(&d)
-		if got := newSet(t, 0, 1, d).Limits[0]; got.Amount != want || strings.TrimPrefix(got.Later, "counts=") != want {
-			t.Errorf("amount %q and Later %q, want %q", got.Amount, got.Later, want)
-		}
+func TestAnEditReplacesTheSpelling(t *testing.T) {
+	d := quotaWith(Settings{})
+	d.setWords("counts=a in_flight")
+	d.Amount = "b"
+	if got := d.text(); got != "in_flight counts=b" {
+		t.Errorf("encoded as %q", got)
 	}
 }
 
 func TestWordsKeepTheirSpelling(t *testing.T) {
+	const words = "exempt=10.0.0.0/8  most=60/m counts=a"
 	d := quotaWith(Settings{})
-	d.Later = "exempt=10.0.0.0/8  most=60/m counts=a"
+	d.setWords(words)
 	set, err := DecodeSet(newSet(t, 0, 1, d).Bytes())
-	if err != nil || set.Limits[0].Later != d.Later || set.Limits[0].Amount != "a" {
+	if err != nil || !bytes.HasSuffix(set.Bytes(), []byte(words)) || set.Limits[0].Amount != "a" {
 		t.Errorf("%+v, %v", set, err)
 	}
 }
@@ -88,15 +84,25 @@ func TestTaggedFormat(t *testing.T) {
 	if got := hex.EncodeToString(set.Bytes()); got != taggedGolden {
 		t.Errorf("encoded as %s", got)
 	}
-	if back, err := DecodeSet(set.Bytes()); err != nil || !set.Tagged() || !reflect.DeepEqual(back, set) {
+	if back, err := DecodeSet(set.Bytes()); err != nil || !set.tagged || !reflect.DeepEqual(back, set) {
 		t.Errorf("decoded as %+v, %v", back, err)
 	}
 }
 
 func TestTheTaggedFormatIsUsedOnlyIfNeeded(t *testing.T) {
 	for length, want := range map[int]bool{57: false, 58: true} {
-		if got := newSet(t, 0, 1, quotaWith(Settings{Amount: strings.Repeat("x", length)})).Tagged(); got != want {
+		if got := newSet(t, 0, 1, quotaWith(Settings{Amount: strings.Repeat("x", length)})).tagged; got != want {
 			t.Errorf("a name of %d bytes: tagged is %v", length, got)
+		}
+	}
+	for key, want := range map[string]bool{
+		"host": true, "tenant:host+ip": true, "user:claim=sub": true, "net:ip=64/24+method": true,
+		"ip": false, "host:header=X-Host": false, "claim:header=X-Claim+ip=48": false,
+	} {
+		d := quotaWith(Settings{})
+		d.Key = key
+		if got := newSet(t, 0, 1, d).tagged; got != want {
+			t.Errorf("the key %s: tagged is %v", key, got)
 		}
 	}
 	small := newSet(t, 0, 1, quotaWith(Settings{}))
@@ -169,13 +175,13 @@ func FuzzTaggedSet(f *testing.F) {
 	})
 }
 
-// Every set that a program builds from words in Definition.Later must decode to the same settings
-// on a peer.
+// Every set that has words of the text format must decode to the same settings on a peer.
 func FuzzWords(f *testing.F) {
 	f.Add("plan", false)
 	f.Add("counts=a most=1/m x exempt=10.0.0.0/8,::/64 in_flight", true)
 	f.Fuzz(func(t *testing.T, words string, tagged bool) {
-		defs := []Definition{{Name: "a", Capacity: Token, MaxBuckets: 1, Later: words}}
+		defs := []Definition{{Name: "a", Capacity: Token, MaxBuckets: 1}}
+		defs[0].setWords(words)
 		if tagged {
 			defs = append(defs, Definition{Name: "b", Capacity: Token, MaxBuckets: 1, Settings: Settings{Amount: strings.Repeat("x", MaxName)}})
 		}

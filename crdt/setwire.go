@@ -18,7 +18,8 @@ import (
 //	backup:     nil or [capacity, rate]           rate: [num, den] in lowest terms, or [0, 0]
 //	settings:   a string in the text format (settext.go), an array in the tagged format (settags.go)
 //
-// A set has one encoding: the text format if that can hold it, so that all releases agree on its hash, and otherwise the tagged format.
+// A set has one encoding: the text format if that can hold it, and otherwise the tagged format. So
+// all nodes agree on its hash, and a stored set keeps it.
 //
 // DecodeSet does not use msgpack.Unmarshal. That allocates a slice as long as an array's head says, which could be hundreds of gigabytes.
 const (
@@ -26,9 +27,6 @@ const (
 	taggedSetFormat = 4
 	maxNumber       = 1<<56 - 1
 )
-
-// TaggedSince is the first gossip version that reads the tagged format.
-const TaggedSince = 3
 
 func (s *Set) encode() []byte {
 	var buf bytes.Buffer
@@ -86,13 +84,12 @@ func (r Rate) encode(e *msgpack.Encoder) {
 
 // Same tells whether two limits have the same definition.
 func (d *Definition) Same(o *Definition) bool {
-	encoded := func(d Definition) []byte {
+	encoded := func(d *Definition) []byte {
 		var buf bytes.Buffer
-		d.Normalize()
 		d.encode(msgpack.NewEncoder(&buf), true)
 		return buf.Bytes()
 	}
-	return bytes.Equal(encoded(*d), encoded(*o))
+	return bytes.Equal(encoded(d), encoded(o))
 }
 
 // DecodeSet reads what Bytes has returned, and refuses everything else.

@@ -115,21 +115,19 @@ func TestCellsSurviveCompactionAndEncoding(t *testing.T) {
 	compacted.Regenerate(d, half)
 	old.Take(d, half, Token, SlotID{1, 1}) // compaction drops this slot, but the take stays in the log
 
-	for omit, want := range map[bool]Milli{false: 5 * Token, true: 4 * Token} {
-		p := Packer{OmitCells: omit}
-		p.Add(d, "k", &old, half, 1000)
-		var u Unpacker
-		if err := u.Open(p.Take(nil)); err != nil {
-			t.Fatal(err)
-		}
-		e, err := u.Next()
-		if err != nil {
-			t.Fatal(err)
-		}
-		e.Bucket.Join(&compacted)
-		if got := e.Bucket.UsedAt(d, half); got != want {
-			t.Errorf("OmitCells %v: %v are used, want %v", omit, got.Tokens(), want.Tokens())
-		}
+	var p Packer
+	p.Add(d, "k", &old, half, 1000)
+	var u Unpacker
+	if err := u.Open(p.Take(nil)); err != nil {
+		t.Fatal(err)
+	}
+	e, err := u.Next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.Bucket.Join(&compacted)
+	if got := e.Bucket.UsedAt(d, half); got != 5*Token {
+		t.Errorf("%v are used, want 5", got.Tokens())
 	}
 }
 

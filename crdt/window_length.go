@@ -17,8 +17,7 @@ const (
 	maxLength = 3650 * day
 )
 
-// Custom is a window of any other length. The length is in the limit's [Interval]. Older nodes do
-// not support these windows.
+// Custom is a window of any other length. The length is in the limit's [Interval].
 const Custom Window = 255
 
 // lengthsBegan is the start of the first window of every fixed length. Later windows follow it

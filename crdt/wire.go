@@ -28,8 +28,7 @@ import (
 //	│ limit#   key   gen   touched−base   opened: 0, 1  writer#  serial   N │
 //	└───────────────────────────────────────────────────────────────────────┘
 //
-// The entry of a sliding window has one more element: its cells, as bin in the format of package sliding. Nodes before gossip version 9
-// reject a batch that has such an entry.
+// The entry of a sliding window has one more element: its cells, as bin in the format of package sliding.
 const (
 	batchFormat = 2
 	takenLen    = 8
@@ -40,7 +39,7 @@ const (
 const MaxKey = 255
 
 // Decoders accept no more than this. Encoders stay far below: a bucket is compacted after 32 slots of dead writers, and when a slot is exhausted.
-// Releases up to 58d0024 accept 4,096 slots, but have written more.
+// Stored buckets can have more than 4,096 slots.
 const (
 	maxSlots       = 1 << 20
 	maxGen         = 1<<32 - 1
@@ -51,9 +50,6 @@ const (
 
 // Packer builds batches. The zero value is ready.
 type Packer struct {
-	// OmitCells leaves out the cells of sliding windows, for a peer that cannot decode them. It is for use within this module.
-	OmitCells bool
-
 	cells   []byte // buffer for appendCells
 	batch   wire.Packer[packedLimit, Writer]
 	bases   []Instant // of the limits in batch.Names
@@ -83,7 +79,7 @@ func (p *Packer) Set(s *Set) {
 // the bucket's mark.
 func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int) bool {
 	return p.batch.Append(max-headSize, func(e []byte) []byte {
-		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)+p.elementsFor(b.cells)), d, key, b.Gen, base)
+		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)+elementsFor(b.cells)), d, key, b.Gen, base)
 		e = wire.AppendInt(e, int64(b.Filled)+b.sum)
 		e = wire.AppendInt(e, int64(b.Mark-base))
 		e = wire.AppendInt(e, int64(b.Mark-b.Touched))
@@ -99,15 +95,15 @@ func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int
 }
 
 // elementsFor returns how many elements the cells add to an entry.
-func (p *Packer) elementsFor(cells *sliding.Log) int {
-	if p.OmitCells || cells.IsEmpty() {
+func elementsFor(cells *sliding.Log) int {
+	if cells.IsEmpty() {
 		return 0
 	}
 	return 1
 }
 
 func (p *Packer) appendCells(e []byte, cells *sliding.Log) []byte {
-	if p.elementsFor(cells) == 0 {
+	if cells.IsEmpty() {
 		return e
 	}
 	p.cells = cells.Append(p.cells[:0])
@@ -125,7 +121,7 @@ func (p *Packer) appendCells(e []byte, cells *sliding.Log) []byte {
 // AddTaken appends one slot of a bucket, as Add does a whole bucket.
 func (p *Packer) AddTaken(d *Definition, key string, t *Taken, base Instant, max int) bool {
 	return p.batch.Append(max-headSize, func(e []byte) []byte {
-		e, base := p.begin(wire.AppendArray(e, takenLen+p.elementsFor(t.cells)), d, key, t.Gen, base)
+		e, base := p.begin(wire.AppendArray(e, takenLen+elementsFor(t.cells)), d, key, t.Gen, base)
 		e = wire.AppendInt(e, int64(t.Touched-base))
 		e = wire.AppendUint(e, wire.Bit(t.Opened))
 		e = wire.AppendUint(e, p.batch.Writers.Number(t.Writer))

@@ -24,6 +24,8 @@ type Config struct {
 	Log     *slog.Logger
 
 	VersionKnown func(gossip.Member) bool // see gossip.Gossip.VersionKnown; if nil, all versions count as known
+
+	needsVersion func(*crdt.Set) int // nil except in tests, which invent settings that need a version
 }
 
 // Agreement tracks a node's own limits and those of the cluster, and decides which to apply.
@@ -49,7 +51,7 @@ type Agreement struct {
 func New(cfg Config, file *crdt.Set) *Agreement {
 	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), file: file}
 	a.changed.Store(true)
-	a.upgrade.withheld.Store(file != nil && file.NeedsVersion() > 0)
+	a.upgrade.withheld.Store(file != nil && a.needs(file) > 0)
 	return a
 }
 

@@ -4,7 +4,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -169,7 +168,7 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 		known.Assigned = nil
 	}
 	reason := mistake.Check(t.mistakes, known, t.file)
-	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working) && !a.hasFirstRelease()
+	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working)
 	unassigned := mistake.Working{Set: working, Assigned: func() map[string]int { return nil }}
 	t.awaitsCustomers = t.isRejected && known.Assigned == nil && mistake.Check(t.mistakes, unassigned, t.file) == nil
 	if !t.isRejected && working.Newer(t.file) {
@@ -189,18 +188,12 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 		err = a.apply(working)
 	case wasRejected:
 		a.Log.Info("config: the file replaces no value of the newest limits; applying it", "version", t.file.Edition.Version())
-		a.upgrade.withheld.Store(t.file.NeedsVersion() > 0)
+		a.upgrade.withheld.Store(a.needs(t.file) > 0)
 		err = a.apply(t.file)
 	}
 	if err != nil {
 		a.Log.Error("config: cannot apply the limits", "err", err)
 	}
-}
-
-// hasFirstRelease reports whether a member runs the first release. That release sends limits with
-// invalid values as if they worked, although it enforces none of them.
-func (a *Agreement) hasFirstRelease() bool {
-	return a.VersionKnown != nil && !peerapi.AllSupport(a.View().Members, peerapi.ValidLimitsSince, peerapi.AssumeNewer(a.VersionKnown))
 }
 
 // isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values,
@@ -240,9 +233,6 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	if t.needsMajority {
 		a.reviewWithoutMajority(elapsed)
 		return
-	}
-	if t.isRejected && a.hasFirstRelease() { // the member's version was still unknown when its limits arrived
-		a.compareFile(t.working)
 	}
 	v := a.View()
 	heard, silent := a.countPeers(v)

@@ -42,6 +42,14 @@ type upgrade struct {
 	reported string       // names of the older members in the last warning
 }
 
+// needs returns the gossip version that a set needs, or 0.
+func (a *Agreement) needs(set *crdt.Set) int {
+	if a.needsVersion != nil {
+		return a.needsVersion(set)
+	}
+	return set.NeedsVersion()
+}
+
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
 	// Load the stand-in before the active set. A trial that ends changes the active set first and
@@ -54,7 +62,7 @@ func (a *Agreement) ForPeer(version int) *crdt.Set {
 	if set == nil {
 		return nil
 	}
-	if needs := set.NeedsVersion(); version < needs || a.upgrade.withheld.Load() && needs > a.versionInUse() {
+	if needs := a.needs(set); version < needs || a.upgrade.withheld.Load() && needs > a.versionInUse() {
 		return nil
 	}
 	return set
@@ -65,13 +73,13 @@ func (a *Agreement) versionInUse() int {
 	if a.upgrade.withheld.Load() {
 		return int(a.upgrade.inUse.Load())
 	}
-	return a.InForce().NeedsVersion()
+	return a.needs(a.InForce())
 }
 
 // withheldVersion returns the gossip version that a starting node waits for. It considers both the
 // file and the active limits, which differ after a rejected reload. Caller holds mu.
 func (a *Agreement) withheldVersion() int {
-	return max(a.file.NeedsVersion(), a.InForce().NeedsVersion())
+	return max(a.needs(a.file), a.needs(a.InForce()))
 }
 
 // unfit returns the members that are older than a version, and those whose version is unknown.
@@ -79,7 +87,7 @@ func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	for _, m := range v.Members {
 		switch {
 		case peerapi.Supports(m, needs, peerapi.AssumeOlder) || m.Node == v.Self:
-		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m):
+		case m.Version == 0 || a.isUnknown(m):
 			silent = append(silent, m.Node)
 		default:
 			older = append(older, m.Node)
@@ -107,10 +115,10 @@ func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 		return
 	}
 	file, err := crdt.NewSet(0, 0, limits)
-	if err != nil || file.NeedsVersion() <= a.versionInUse() {
+	if err != nil || a.needs(file) <= a.versionInUse() {
 		return
 	}
-	for waited := time.Duration(0); waited < most && unknown(file.NeedsVersion()); waited += step {
+	for waited := time.Duration(0); waited < most && unknown(a.needs(file)); waited += step {
 		time.Sleep(step)
 	}
 }
@@ -118,10 +126,10 @@ func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 // checkMembers rejects a file that needs a higher gossip version than the one in use, unless all
 // members are known to support it. Caller holds mu.
 func (a *Agreement) checkMembers(file *crdt.Set) error {
-	if file.NeedsVersion() <= a.versionInUse() {
+	if a.needs(file) <= a.versionInUse() {
 		return nil
 	}
-	older, silent := a.unfit(a.View(), file.NeedsVersion())
+	older, silent := a.unfit(a.View(), a.needs(file))
 	var todo []string
 	if len(older) > 0 {
 		todo = append(todo, "upgrade "+strings.Join(older, ", "))
@@ -133,7 +141,7 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 		return nil
 	}
 	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf(
-		"older nodes cannot read these limits, which use newer settings or a long exempt list: %s, then reload", strings.Join(todo, " and "))}
+		"older nodes cannot read these limits, which use newer settings: %s, then reload", strings.Join(todo, " and "))}
 }
 
 // heard handles a set of limits from a peer. It does nothing unless this node is withholding its
@@ -141,11 +149,11 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 func (a *Agreement) heard(set *crdt.Set) {
 	switch u := &a.upgrade; {
 	case !u.withheld.Load():
-	case set.NeedsVersion() >= a.withheldVersion(): // the cluster depends on that version already
+	case a.needs(set) >= a.withheldVersion(): // the cluster depends on that version already
 		a.publishFile()
 	default:
-		if set.NeedsVersion() > a.versionInUse() {
-			u.inUse.Store(int64(set.NeedsVersion()))
+		if a.needs(set) > a.versionInUse() {
+			u.inUse.Store(int64(a.needs(set)))
 			a.changed.Store(true) // ForPeer may now return the active set
 		}
 		if u.cluster == nil || set.Newer(u.cluster) {
@@ -179,7 +187,7 @@ func (a *Agreement) decideOnFile() {
 	switch older, silent := a.unfit(v, a.withheldVersion()); {
 	case len(older) > 0:
 		a.report(older, "older nodes cannot read the limits in this node's config file; using the cluster's limits until those nodes are upgraded")
-		if u.cluster != nil && a.InForce().NeedsVersion() > a.versionInUse() {
+		if u.cluster != nil && a.needs(a.InForce()) > a.versionInUse() {
 			a.adopt(u.cluster)
 		}
 	case v.Phase == gossip.Synced && (len(silent) == 0 || u.reviews > maxReviews):

@@ -63,8 +63,8 @@ func TestCountWhenIsReplicatedOnlyToNodesThatKnowIt(t *testing.T) {
 		}
 		set, _ := crdt.NewSet(0, 1, c.Limits)
 		decoded, err := crdt.DecodeSet(set.Bytes())
-		if err != nil || !reflect.DeepEqual(decoded.Find("ban").CountWhen, set.Find("ban").CountWhen) || set.NeedsVersion() != 11 {
-			t.Errorf("%s: %v, and it needs version %d", setting, err, set.NeedsVersion())
+		if err != nil || !reflect.DeepEqual(decoded.Find("ban").CountWhen, set.Find("ban").CountWhen) {
+			t.Errorf("%s: changed on the way to a peer (error: %v)", setting, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -32,33 +33,38 @@ func mustStart(t *testing.T, text, warning string) Config {
 func TestAnyCountsAndInFlightStart(t *testing.T) {
 	const unsupported = "every request to limit a returns 501"
 	longest := strings.Repeat("x", 57)
-	for _, c := range []struct{ settings, later, warning string }{
-		{"window: day, counts: Tokens", "counts=tokens", ""},
-		{"window: day, counts: input-tokens", "counts=input-tokens", ""},
-		{"window: day, counts: " + longest, "counts=" + longest, ""},
-		{"window: day, counts: cost", "", "consumes the cost of a request"},
-		{"window: day, counts: Cost", "", "consumes the cost of a request"},
-		{"window: day, counts: null", "", "empty, so it is ignored"},
-		{"window: day, counts: x" + longest, unsupportedCounts, unsupported},
-		{"window: 5h, counts: " + longest, "counts=" + longest, ""},
-		{"window: day, counts: Input Tokens", unsupportedCounts, unsupported},
-		{"window: day, counts: Org", unsupportedCounts, unsupported},
-		{"window: day, counts: ttl", unsupportedCounts, unsupported},
-		{"window: day, counts: 5", unsupportedCounts, unsupported},
-		{"window: day, counts: [input, output]", unsupportedCounts, unsupported},
-		{"in_flight: true, counts: tokens", unsupportedCounts, unsupported},
-		{"in_flight: Yes", "in_flight", ""},
-		{"in_flight: 5", unsupportedInFlight, unsupported},
-		{"in_flight: {most: 5}", unsupportedInFlight, unsupported},
-		{"in_flight: false", unsupportedInFlight, unsupported},
-		{"in_flight: false, counts: tokens", unsupportedInFlight, unsupported},
-		{"in_flight: false, window: day", "", ""},
+	type settings = crdt.Settings
+	badCounts, badInFlight := settings{UnknownWords: unsupportedCounts}, settings{UnknownWords: unsupportedInFlight}
+	for _, c := range []struct {
+		settings string
+		want     settings
+		warning  string
+	}{
+		{"window: day, counts: Tokens", settings{Amount: "tokens"}, ""},
+		{"window: day, counts: input-tokens", settings{Amount: "input-tokens"}, ""},
+		{"window: day, counts: " + longest, settings{Amount: longest}, ""},
+		{"window: day, counts: cost", settings{}, "consumes the cost of a request"},
+		{"window: day, counts: Cost", settings{}, "consumes the cost of a request"},
+		{"window: day, counts: null", settings{}, "empty, so it is ignored"},
+		{"window: day, counts: x" + longest, badCounts, unsupported},
+		{"window: 5h, counts: " + longest, settings{Amount: longest}, ""},
+		{"window: day, counts: Input Tokens", badCounts, unsupported},
+		{"window: day, counts: Org", badCounts, unsupported},
+		{"window: day, counts: ttl", badCounts, unsupported},
+		{"window: day, counts: 5", badCounts, unsupported},
+		{"window: day, counts: [input, output]", badCounts, unsupported},
+		{"in_flight: true, counts: tokens", badCounts, unsupported},
+		{"in_flight: Yes", settings{InFlight: true}, ""},
+		{"in_flight: 5", badInFlight, unsupported},
+		{"in_flight: {most: 5}", badInFlight, unsupported},
+		{"in_flight: false", badInFlight, unsupported},
+		{"in_flight: false, counts: tokens", badInFlight, unsupported},
+		{"in_flight: false, window: day", settings{}, ""},
 	} {
 		t.Run(c.settings, func(t *testing.T) {
 			got := mustStart(t, "keys: {org: {header: X-Org}}\nlimits: [{name: a, capacity: 9, "+c.settings+"}]", c.warning)
-			//lint:ignore SA1019 released programs read it
-			if later := got.Limits[0].Later; later != c.later { //nolint:staticcheck // released programs read it
-				t.Errorf("Later is %q, want %q", later, c.later)
+			if !reflect.DeepEqual(got.Limits[0].Settings, c.want) {
+				t.Errorf("got %+v, want %+v", got.Limits[0].Settings, c.want)
 			}
 		})
 	}

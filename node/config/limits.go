@@ -76,7 +76,6 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 		r.warn(l.Capacity.pos, "%s.capacity: %.0f is less than %v seconds of refill, so traffic within the limit may be denied in a multi-region cluster; use at least `capacity: %.0f`",
 			path, tokens, tightCapacity, math.Ceil(tightCapacity*d.Rate.PerSecond()))
 	}
-	d.Normalize()
 	return d
 }
 

@@ -89,9 +89,9 @@ func hashOfKeyNames(names ...string) int64 {
 	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(names, "|")))) | 1)
 }
 
-// In a batch, a note is encoded in reserved slots, so an older node can still read the bucket after
-// a rollback. That node keeps those slots even if it uses the bucket again. So the last slot is a
-// checksum of the takes, by which unpack recognizes an outdated note.
+// In a batch, a note is encoded in reserved slots. An earlier release may have used the bucket again
+// and stored it with those slots. So the last slot is a checksum of the takes, by which unpack
+// recognizes an outdated note.
 var noteSlots = crdt.AsideSlots()
 
 func isNote(s crdt.Slot) bool {

@@ -169,7 +169,7 @@ func TestAStrictCopyBringsNoLockoutOfAnotherDefinition(t *testing.T) {
 	b.Close()
 	copied := n.Batch(locks, "alice")[0]
 	define(crdt.Day)
-	if err := n.StoreStrict(copied); err != nil {
+	if err := n.store.MergeCommitted(store.Committed{Batch: copied, Made: n.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ := n.Look("bench", "alice"); got.LockedFor != 0 {

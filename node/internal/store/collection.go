@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/agreement"
-	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see
@@ -16,9 +15,6 @@ import (
 // position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this
 // module.
 type Collection struct {
-	// Deprecated: Withholds is not called.
-	Withholds func(limit, key string) bool
-
 	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket
 	// that is being restored.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
@@ -59,11 +55,6 @@ func (s *Store) Collection(limits *agreement.Agreement, hear func(*crdt.Set)) Co
 // isReplicated reports whether an inactive bucket is sent to peers. Only those of quotas are.
 func (s *Store) isReplicated(r *record) bool {
 	return r.isQuota() && r.since != 0 && s.CaughtUp() && !s.hasLapsed(r)
-}
-
-// allKnow reports whether all members are known to support a feature.
-func (s *Store) allKnow(since int) bool {
-	return peerapi.AllSupport(s.cfg.View().Members, since, peerapi.AssumeOlder)
 }
 
 const setItem = 0
@@ -152,11 +143,10 @@ func (c *Collection) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int) {
 	set, covered := c.store.InForce().Set, 0
 	c.packer.Reset(set.Edition)
-	c.packer.OmitCells = version < peerapi.SlidingSince
 	for fits := true; fits && covered < len(ids); {
 		n := 1
 		if ids[covered] != setItem {
-			n, fits = c.addGroup(ids[covered:], max, version)
+			n, fits = c.addGroup(ids[covered:], max)
 		} else if newest := c.limits.ForPeer(version); newest != nil {
 			c.packer.Set(newest)
 		}
@@ -167,7 +157,7 @@ func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte
 
 // addGroup packs the first few buckets of ids, as long as they are in one shard. Drain and Scan
 // list them shard by shard. It returns how many it has covered, and false if the batch is full.
-func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits bool) {
+func (c *Collection) addGroup(ids []uint32, max int) (covered int, fits bool) {
 	s := &c.store.shards[ids[0]>>localBits]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,7 +174,7 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 	}
 	c.prefetchEntries(group)
 	for i, e := range group {
-		if !c.add(row{e, s, ids[i] & posMask}, ids[i], max, version) {
+		if !c.add(row{e, s, ids[i] & posMask}, ids[i], max) {
 			return i, false
 		}
 	}
@@ -193,11 +183,11 @@ func (c *Collection) addGroup(ids []uint32, max, version int) (covered int, fits
 
 // add packs a bucket, or only this node's slot if id asks for that. It returns false if the batch
 // is full. The caller holds the shard's lock.
-func (c *Collection) add(e row, id uint32, max, version int) bool {
+func (c *Collection) add(e row, id uint32, max int) bool {
 	l := c.store.holder(e)
 	if l == nil {
 		r := c.store.recordOf(e)
-		return version < peerapi.AsideBucketsSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
+		return !c.store.isReplicated(&r) || r.pack(&c.packer, max)
 	}
 	before := c.store.active.Load().before
 	awaitsEdit := before != nil && before.bySeries[e.series] == nil // its series is not in use until the running edit has finished
@@ -214,13 +204,13 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 		sent.Advance(&l.Definition, r)
 	}
 	since := c.sender.since
-	if version < peerapi.RecentCellsSince || l.Sliding == 0 {
+	if l.Sliding == 0 {
 		since = 0
 	}
 	if id&slotItem != 0 && (since > 0 || len(sent.Slots()) > fewSlots) {
 		taken, ok := sent.TakenSince(since)
 		taken.Opened = id&openedItem != 0
-		if ok && c.slotSuffices(e, l, &taken) {
+		if ok && slotSuffices(e, l, &taken) {
 			return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)
 		}
 	}
@@ -228,16 +218,10 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 }
 
 // slotSuffices reports whether peers can merge this node's slot without the rest of its bucket.
-func (c *Collection) slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
-	switch {
-	case t.Opened && t.N > int64(l.Capacity): // the takes exceed the capacity, so some were refilled, and only the whole bucket records the refill
-		return false
-	// The first release does not support this kind of window, and would request the whole bucket
-	// forever.
-	case l.Window.Own() && !c.store.allKnow(peerapi.OwnWindowsSince):
-		return false
-	}
-	return e.ErasedBefore() == 0
+func slotSuffices(e row, l *Limit, t *crdt.Taken) bool {
+	// If the takes exceed the capacity, some were refilled, and only the whole bucket records that.
+	wasRefilled := t.Opened && t.N > int64(l.Capacity)
+	return !wasRefilled && e.ErasedBefore() == 0
 }
 
 // Scan appends the IDs of up to most items, starting at from. It returns the ID at which to
@@ -263,8 +247,7 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 // permanently.
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
-	withWindows := s.allKnow(peerapi.RecordsSince)                                    // older nodes keep only the present window
-	withAside := s.allKnow(peerapi.AsideBucketsSince) && s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
+	withAside := s.aside[1].Load() < maxAside // beyond maxAside, nodes keep different buckets
 	s.walk(false, func(here row) {
 		l := s.holder(here)
 		if l == nil {
@@ -278,7 +261,7 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 		isIdle := here.Mark <= r && r-here.Touched >= crdt.Instant(s.cfg.Quiet)
 		name := crdt.HashKey(l.Name, here.key())
 		var state uint64
-		if isIdle && (withWindows || l.IsPresent()) && !s.resolveForPeer(here, l).Expired(&here.Bucket, r) {
+		if isIdle && !s.resolveForPeer(here, l).Expired(&here.Bucket, r) {
 			state = sumOf(&here.Bucket, name) + here.LastingCellsHash(&l.Definition, auditMargin)
 		}
 		each(here.id(), name, state)

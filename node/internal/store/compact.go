@@ -5,7 +5,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A dead slot is one that nobody writes to any more. These are how many a bucket may have before it
@@ -13,7 +12,7 @@ import (
 const (
 	maxDeadSlots   = 32
 	maxStrictSlots = 1024 // for a strict limit; higher, because compacting can lose the charges of unreachable members
-	maxSlotsApart  = 3072 // while a member is unreachable, whose takes compacting can lose; below the 4,096 that every release can decode
+	maxSlotsApart  = 3072 // while a member is unreachable, whose takes compacting can lose
 )
 
 // regenerates reports whether this node should compact a bucket now. Compacting can discard the
@@ -22,9 +21,6 @@ const (
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
 	a := s.cfg.Refill.State.Load()
 	expected := a.Expected(v)
-	if e.Folds() && !peerapi.AllSupport(expected, peerapi.FoldsSince, peerapi.AssumeOlder) {
-		return false
-	}
 	var live []crdt.Writer
 	for _, m := range expected {
 		live = append(live, crdt.Writer(m.Writer))
@@ -39,9 +35,9 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	return a.Majority && owner(reached, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
 }
 
-// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because
-// it must agree with nodes of the first release, which use this hash. If two nodes compacted the
-// same bucket, one result would replace the other, and takes would be lost.
+// owner returns the member that compacts a key's buckets. Its hash differs from that of
+// crdt.Rendezvous and must not change, because all nodes have to agree, also during an upgrade. If
+// two nodes compacted the same bucket, one result would replace the other, and takes would be lost.
 func owner(members []gossip.Member, key string) (name string) {
 	best := uint64(0)
 	for _, m := range members {

@@ -11,22 +11,16 @@ import (
 	"github.com/openclaw/edge/node/timeofday"
 )
 
-func TestFoldingWaitsForOlderMembers(t *testing.T) {
+func TestFoldingDoesNotWaitForVersions(t *testing.T) {
 	n, e := New(Config{Registry: &limit.Registry{Refill: refill.New(refill.Config{})}}), new(entry)
 	for w := range crdt.Writer(maxStrictSlots + 1) {
 		e.Raise(crdt.SlotID{Writer: w + 1, Serial: 1}, 0, 1)
 	}
 	strict := &Limit{Definition: crdt.Definition{Strict: true}}
-	for _, c := range []struct {
-		gen     uint32
-		version int
-		want    bool
-	}{{64, 6, false}, {64, 7, true}} {
-		e.Gen = c.gen
-		v := &gossip.View{Members: []gossip.Member{{Node: "edge-2", Version: c.version}}}
-		if got := n.regenerates(v, strict, e, true); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
+	e.Gen = crdt.Generations // that of a quota
+	v := &gossip.View{Members: []gossip.Member{{Node: "edge-2"}}}
+	if !n.regenerates(v, strict, e, true) {
+		t.Error("a member of unknown version prevents folding")
 	}
 }
 

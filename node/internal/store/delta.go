@@ -15,8 +15,7 @@ import (
 // bucket with a copy from before its eviction would count usage that was refilled long ago. So a
 // restore takes a bucket only from the writer's newest value that has the bucket or its tombstone.
 //
-// Tombstones are the key of an empty bucket of the limit tombstoneName, which older releases drop
-// like that of any unknown limit:
+// Tombstones are the key of an empty bucket of the limit tombstoneName:
 //
 //	┌───────────────────────────┬───────────────────────────┬─────
 //	│ bucketID, big endian (8)  │ bucketID, big endian (8)  │ …

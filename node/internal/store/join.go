@@ -78,7 +78,7 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	case order < 0 && s.isFromBeforeEdit(in, gen):
 		return 0, false, nil
 	case isOutdated(l, keyOf(in)):
-		return 0, false, nil // a peer of the first release does not normalize keys, and moves this usage to the right key after its upgrade
+		return 0, false, nil // a key that is not normalized may be a secret, which this node must not store
 	}
 	switch holding := l.Holding(gen); {
 	case holding != nil:

@@ -15,8 +15,8 @@ import (
 // values a restore then finds, the two agree. A record without a bucket is in the segment that the
 // bucket would have.
 //
-// A batch of records is cut into the keys of empty buckets of the limit recordsName, which older
-// releases drop like those of any unknown limit. A key that is shorter than crdt.MaxKey ends the batch:
+// A batch of records is cut into the keys of empty buckets of the limit recordsName. A key that is
+// shorter than crdt.MaxKey ends the batch:
 //
 //	┌─────────────┬──────────────────────────────────────┐
 //	│ segment (1) │ the next piece of the batch (0..254) │

@@ -154,7 +154,7 @@ func (r *restoring) reconcileAside(in *crdt.Entry, owed crdt.Owed) {
 	if live.Bucket != nil {
 		r.restoreQuota(live.Bucket, in, r.made, owed)
 	} else if owed != (crdt.Owed{}) {
-		in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, r.made, owed)
+		in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).Restored(&in.Bucket, r.made, owed)
 	}
 }
 
@@ -230,7 +230,7 @@ func (c *Collection) restoreQuota(live *crdt.Bucket, in *crdt.Entry, made time.T
 	if c.Joined != nil && live.HasHistoryOf(&in.Bucket) {
 		c.Joined(in.Limit, keyOf(in))
 	}
-	in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
+	in.Bucket = live.Restored(&in.Bucket, made, owed)
 }
 
 // restoredTokens is like crdt.Bucket.Restored, for a token bucket. If each copy has takes that the

@@ -7,9 +7,8 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// family is one of two sets of snapshot segments. Older releases reject a whole batch that has the
-// cells of a sliding window, so such buckets are saved under segment names of their own. A node
-// that is rolled back still reads all the others.
+// family is one of two sets of snapshot segments. Buckets of sliding windows are saved under
+// segment names of their own. That division is part of the stored format.
 type family uint8
 
 const (

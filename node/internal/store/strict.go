@@ -4,30 +4,29 @@ import (
 	"cmp"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/steady"
 )
 
-// isStrict reports whether the leader of strict limits needs a bucket. If withAside is true, that
-// includes the buckets of strict quotas that an edit has set aside, because without them a revert
-// would let the same tokens be spent again.
-func (s *Store) isStrict(b row, withAside bool) bool {
+// isStrict reports whether the leader of strict limits needs a bucket. That includes the buckets of
+// strict quotas that an edit has set aside, because without them a revert would let the same tokens
+// be spent again.
+func (s *Store) isStrict(b row) bool {
 	if l := s.holder(b); l != nil {
 		return l.Strict && !l.Stale(&b.Bucket)
 	}
 	r := s.recordOf(b)
 	l := cmp.Or(r.was, s.InForce().Find(r.name))
-	return withAside && s.isReplicated(&r) && (l == nil || l.Strict)
+	return s.isReplicated(&r) && (l == nil || l.Strict)
 }
 
 // PackStrict divides the table into the given number of parts, and returns a batch of at most size
 // bytes with the strict buckets of one part. It starts at cursor. The result next is the cursor for
 // the rest of the part, or 0 at its end.
 func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
-	c, withAside := Collection{store: s}, s.allKnow(peerapi.AsideBucketsSince)
+	c := Collection{store: s}
 	c.packer.Reset(s.InForce().Set.Edition)
 	next = s.scan(max(cursor, uint32(part*Shards/parts)<<localBits), uint32((part+1)*Shards/parts), func(b row) bool {
-		return !s.isStrict(b, withAside) || c.add(b, b.id(), size, peerapi.AsideBucketsSince)
+		return !s.isStrict(b) || c.add(b, b.id(), size)
 	})
 	return c.packer.Take(nil), next
 }
@@ -35,9 +34,8 @@ func (s *Store) PackStrict(part, parts int, cursor uint32, size int) (batch []by
 // StrictSums hashes the name and the state of each strict bucket. Unlike Sums, it includes recent
 // changes and all that a merge could add, so a copy with the same hashes need not be merged.
 func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
-	withAside := c.store.allKnow(peerapi.AsideBucketsSince)
 	c.store.walk(false, func(b row) {
-		if !c.store.isStrict(b, withAside) {
+		if !c.store.isStrict(b) {
 			return
 		}
 		name := crdt.HashKey(c.store.catalog.get(b.series).name, b.key())

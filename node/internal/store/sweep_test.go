@@ -114,9 +114,8 @@ func TestTheSweepMakesRoom(t *testing.T) {
 	}
 }
 
-// During an upgrade, nodes of the first release and newer ones must choose the same node to compact
-// a bucket.
-func TestTheOwnerIsThatOfTheFirstRelease(t *testing.T) {
+// All nodes must choose the same node to compact a bucket, also during an upgrade.
+func TestTheOwnerOfAKeyNeverChanges(t *testing.T) {
 	v, owners := &gossip.View{Members: []gossip.Member{{Node: "ap-1"}, {Node: "eu-1"}, {Node: "us-1"}}}, ""
 	for _, key := range []string{"alice", "bob", "kim", "203.0.113.7", "tenant-7", "a", "b", "c"} {
 		owners += store.Owner(v.Members, key)[:2] + " "

@@ -72,7 +72,8 @@ func (e *entry) hasDefaultCustomer(l *Limit) bool {
 	return e.customer.Asked == l.PlanChanges() && e.customer.Standing == limit.Customer{}.Standing
 }
 
-// hasTopUps reports whether the bucket's own slots hold top-ups, as those of older releases do.
+// hasTopUps reports whether the bucket's own slots hold top-ups. Limiter.TopUp puts them there, and
+// so did earlier releases for all top-ups.
 func (e *entry) hasTopUps(l *Limit) bool { return l.Window != crdt.NoWindow && e.ToppedUp() > 0 }
 
 // take takes from a bucket at reading r, or from its backup bucket if it is empty. It also returns

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// stillLoading is the response of a loading node to a batch of messages. Older nodes ignore it.
+	// stillLoading is the response of a loading node to a batch of messages.
 	stillLoading = "loading"
 
 	// askLoadingEvery is shorter than gatherFor, so that all callers have returned to an owner

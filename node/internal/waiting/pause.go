@@ -150,7 +150,7 @@ func (s *Service) fetchPauses() {
 	}
 	for response := range s.ask(s.cfg.View().Members, &message{Kind: kindPauses}) {
 		var theirs map[uint64]time.Duration
-		if msgpack.Unmarshal(response, &theirs) == nil { // an older node sends nothing
+		if msgpack.Unmarshal(response, &theirs) == nil {
 			adopt(theirs)
 		}
 	}

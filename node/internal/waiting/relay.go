@@ -29,7 +29,7 @@ func (s *Service) call(ctx context.Context, to gossip.Member, request []byte) ([
 
 func (s *Service) route(ctx context.Context, to gossip.Member, request []byte) ([]byte, error) {
 	state := s.cfg.Refill.State.Load()
-	if state.Reaches(to.Node) || !state.HasLinkTo(to.Node) || s.isMixed() {
+	if state.Reaches(to.Node) || !state.HasLinkTo(to.Node) {
 		return s.cfg.Call(ctx, to, request)
 	}
 	wrapped := s.requestOf(&message{Kind: kindRelay, To: to.Writer, Body: request})

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -51,10 +50,6 @@ func (s *Service) reportTo(owner uint64, m *message) ([]byte, error) {
 		return s.onReport(m), nil
 	}
 	to, _ := s.member(owner)
-	hasQueues := peerapi.Supports(to, peerapi.QueuesSince, peerapi.AssumeOlder)
-	if hasQueues && !peerapi.Supports(to, peerapi.QueueRelaysSince, peerapi.AssumeOlder) {
-		return nil, &api.Refusal{Status: http.StatusConflict, Detail: to.Node + " owns this queue, and runs a release without reports; upgrade it"}
-	}
 	ctx, cancel := context.WithTimeout(s.calls, tellWithin)
 	defer cancel()
 	response, err := s.call(ctx, to, s.requestOf(m))

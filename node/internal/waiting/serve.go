@@ -233,7 +233,7 @@ func (s *Service) executed(j *job, p *prepared, err error) {
 	if err == nil {
 		m.Outcome = decision.OutcomeOf(&p.res)
 	} else if refusal, ok := errors.AsType[*api.Refusal](err); ok {
-		m.Refusal = errcode.With(cmp.Or(refusal.Code, api.CodeOther), refusal) // only older owners send no code
+		m.Refusal = errcode.With(cmp.Or(refusal.Code, api.CodeOther), refusal)
 	} else {
 		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeOther, Detail: err.Error()}
 	}

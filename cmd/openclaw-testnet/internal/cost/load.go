@@ -101,7 +101,6 @@ func unconditional(d crdt.Definition) crdt.Definition {
 	d.Exempt, d.CountWhen = nil, nil
 	d.Shadow = false
 	d.MaxBuckets = 1_000_000
-	d.Normalize()
 	return d
 }
 

@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -49,14 +47,5 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 		`envoy_requests_total{result="ok"} 2`, `envoy_requests_total{result="over_limit"} 2`)
 	if !regexp.MustCompile(`\nopenclaw_strict_no_room_total{bucket="full"} [1-9]`).MatchString(page) {
 		t.Error("denials at max_buckets are not counted")
-	}
-}
-
-// A strict limit must put the set of limits into the newer, tagged wire format. Package agreement
-// rejects such a set until all members support that format.
-func TestAStrictLimitNeedsUpgradedMembers(t *testing.T) {
-	limits := fixture.WithFile(t, fixture.Config(t), "limits: [{name: once, key: ip, capacity: 1, window: day, strict: true}]").Limits
-	if set, err := crdt.NewSet(0, 1, limits); err != nil || !set.Tagged() {
-		t.Errorf("older nodes would accept the limit (%v)", err)
 	}
 }
