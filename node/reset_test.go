@@ -55,7 +55,7 @@ func TestEveryFrontEndSendsTheResetAsUnixTime(t *testing.T) {
 				}
 			}
 		}
-		_, response, err := s.Envoy.DecideJSONContext(t.Context(), []byte(`{"domain":"edge","descriptors":[{"entries":[{"key":"k","value":"v"}]}]}`),
+		_, response, err := s.Envoy.DecideJSON(t.Context(), []byte(`{"domain":"edge","descriptors":[{"entries":[{"key":"k","value":"v"}]}]}`),
 			func(access.Who) error { return nil })
 		if err != nil || !strings.Contains(string(response), resets["quota"]) {
 			t.Errorf("Envoy: %s, %v", response, err)

@@ -17,10 +17,8 @@ import (
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
 
-const (
-	MaxKeyParts = key.MaxParts
-	MinPrefix   = key.MinPrefix // bits of an IPv6 address: what a registry gives to a provider has more
-)
+// MaxKeyParts is the most parts that a key can have.
+const MaxKeyParts = key.MaxParts
 
 var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 

@@ -228,14 +228,3 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 	}
 	return r.label(a, otherwise, path)
 }
-
-// SameButLimits tells whether a reload applies all that is new in b.
-func SameButLimits(a, b Config) bool {
-	for _, c := range []*Config{&a, &b} {
-		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Join, c.CompatibilityLevel, c.levelWarnings = nil, 0, nil
-		c.Webhook, c.JWT, c.Mistakes, c.LogDenials, c.Voters = nil, nil, nil, false, 0
-		c.RatingsLimit, c.networkFiles = "", nil
-	}
-	return reflect.DeepEqual(a, b)
-}

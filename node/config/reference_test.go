@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -134,7 +135,7 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 		"version": {1, crdt.MaxVersion}, "trusted_proxies": {0, maxNetworks}, "limits": {1, crdt.MaxLimits}, "groups": {1, crdt.MaxGroupSize},
 		"limits[].capacity": {0, capacity}, "limits[].backup.capacity": {1, capacity}, "plans.NAME.NAME.capacity": {0, capacity},
 		"limits[].key": {1, MaxKeyParts}, "limits[].warn_at": {1, maxShares}, "limits[].exempt": {0, crdt.MaxExempt},
-		"keys.NAME.ipv6_prefix": {MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},
+		"keys.NAME.ipv6_prefix": {key.MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},
 	}
 	want["limits[].lockout"] = [2]uint64{1, crdt.MaxLockoutSteps}
 	for _, path := range []string{"limits[].when", "limits[].unless"} {

@@ -29,9 +29,9 @@ func TestVoters(t *testing.T) {
 			t.Errorf("%s: the warnings are %q, and the mistakes %v", value, warnings, c.Mistakes)
 		}
 	}
-	a, b := Default(), Default()
-	b.Voters = -1
-	if err := b.Check(); err == nil || !SameButLimits(a, b) {
-		t.Errorf("a negative flag is accepted (%v), or a change needs a restart", err)
+	c := Default()
+	c.Voters = -1
+	if err := c.Check(); err == nil {
+		t.Error("a negative flag is accepted")
 	}
 }

@@ -16,13 +16,8 @@ import (
 
 // DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in
 // envoyproxy/ratelimit: 200, 429, or an *api.Refusal with 400 or 503. The error of authorize is
-// returned unchanged.
-func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
-	return e.DecideJSONContext(context.Background(), body, authorize)
-}
-
-// DecideJSONContext is DecideJSON with a context that identifies the caller for the audit log.
-func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
+// returned unchanged. The context identifies the caller for the audit log.
+func (e *Service) DecideJSON(ctx context.Context, body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
 	var q ratelimitv3.RateLimitRequest
 	if err := protojson.Unmarshal(body, &q); err != nil {
 		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, api.Redact(err.Error()))

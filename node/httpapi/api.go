@@ -91,11 +91,9 @@ type Config struct {
 
 	ForgetWarning func(node string) string // what Forget can lose now, or ""; optional
 
-	// EnvoyJSON decides the body of POST /json. It calls authorize if the request needs more than access.Open.
-	EnvoyJSON func(body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
-
-	// EnvoyJSONContext is used instead of EnvoyJSON if it is set. Its context identifies the caller for the audit log.
-	EnvoyJSONContext func(ctx context.Context, body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
+	// EnvoyJSON decides the body of POST /json. It calls authorize if the request needs more than
+	// access.Open. The context identifies the caller for the audit log.
+	EnvoyJSON func(ctx context.Context, body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
 }
 
 // latencyBounds fit what is measured: a take is some ten microseconds, a snapshot seconds.

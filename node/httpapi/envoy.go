@@ -17,13 +17,8 @@ func (s *API) envoyJSON(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	decide := s.EnvoyJSON
-	if s.EnvoyJSONContext != nil {
-		decide = func(body []byte, authorize func(access.Who) error) (int, []byte, error) {
-			return s.EnvoyJSONContext(audit.NewContext(r.Context(), s.callerOf(r)), body, authorize)
-		}
-	}
-	status, response, err := decide(body, func(who access.Who) error { return s.authorize(who, w, r) })
+	ctx := audit.NewContext(r.Context(), s.callerOf(r))
+	status, response, err := s.EnvoyJSON(ctx, body, func(who access.Who) error { return s.authorize(who, w, r) })
 	if err != nil {
 		return 0, err
 	}

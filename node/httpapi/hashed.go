@@ -44,7 +44,7 @@ func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *dec
 }
 
 // resolveHashes interprets the values in an import that look like a hash but match no known
-// customer. They are read as secrets, except in a usage export, whose released format writes hashes
+// customer. They are read as secrets, except in a usage export, whose format writes hashes
 // without a prefix. It adds one warning for each of the two interpretations that it uses.
 func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 	if err := account.AwaitStart(ctx, s.accounts); err != nil {

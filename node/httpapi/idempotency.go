@@ -45,8 +45,7 @@ func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	s.reportIgnored(w, op.String(), names)
 }
 
-// ageOf returns the age of the take that a refund undoes, or 0. It is in a header, because older
-// nodes reject an unknown parameter.
+// ageOf returns the age of the take that a refund undoes, or 0.
 func ageOf(r *http.Request) (time.Duration, error) {
 	text := r.Header.Get(api.HeaderAge)
 	ms, err := strconv.ParseUint(text, 10, 40)

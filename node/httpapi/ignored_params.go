@@ -11,9 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// The first release ignored the body of a take, a credit, a reservation and a settlement, so
-// existing programs may send arbitrary content in it. These routes therefore read the fields that
-// they know, and report the others as ignored.
+// Programs may send arbitrary content in the body of a take, a credit, a reservation and a
+// settlement. These routes therefore read the fields that they know, and report the others as ignored.
 
 // bodyRules says what a route reads from a body.
 type bodyRules struct {

@@ -97,7 +97,7 @@ components:
       name: X-RateLimit-Request
       in: header
       description: |-
-        A form-encoded description of the HTTP request that is being limited, of at most 28000 bytes (8000 for older nodes). Limits whose conditions do not select it are skipped.
+        A form-encoded description of the HTTP request that is being limited, of at most 28000 bytes. Limits whose conditions do not select it are skipped.
 
         | Field | Value |
         | --- | --- |
@@ -188,11 +188,11 @@ components:
         code:
           type: string
           description: >-
-            Identifies the error to programs. Only older nodes omit it.
+            Identifies the error to programs.
             These codes guarantee that the request changed nothing: not_applied; loading (the node is loading its data); no_route (the endpoint does
             not exist); unknown_name (of a parameter, key or amount); reservation_expired (too long ago to tell whether it was settled);
             invalid_token (the token is wrong or missing, or the node has none that the endpoint accepts); unknown_limit (no limit or group has
-            that name). Earlier versions send other for the last two.
+            that name).
             The code other adds nothing to the status: a 4xx error has consumed nothing, but after a 500 or 503 a write may have been applied.
             A later version may give such an error a more specific code. Treat unknown codes like other.
         reason: {$ref: "#/components/schemas/Reason"}

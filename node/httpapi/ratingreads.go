@@ -9,8 +9,7 @@ import (
 	"github.com/openclaw/edge/node/rating"
 )
 
-// These routes are outside /v1/ratings, where every name is a subject, and where older nodes would
-// ignore their parameters.
+// These routes are outside /v1/ratings, where every name is a subject.
 
 const lookupHelp = `expected {"subjects":["latte","mocha"],"rater":"alice"}, where rater is optional`
 

@@ -12,35 +12,30 @@ import (
 // it as a whole. The zero value has no limits.
 type InForce struct {
 	Set       *crdt.Set
-	All       []*Limit      // sorted by ID
+	All       []*Limit      // sorted by Index
 	Plans     []string      // the names of the plans, sorted
 	Tick      time.Duration // the tick interval of the refill clock that these limits need
 	HasStrict bool          // at least one limit is strict
 
 	byName map[string]*Limit
 	named  map[string][]*Limit // by limit or group name; each list is sorted by limit name
-	byID   []*Limit            // indexed by ID; includes the last version of each removed limit
+	names  int                 // see Names
 	locks  map[string]*Limit   // the hidden lockout limits (see Limit.Locks), by their own names
 	steps  []*stepClock        // includes those of removed short windows, whose anchors a restart needs if it reverts the edit
 }
 
-// newInForce indexes the limits of a set, which must be sorted by name. Limits that only old has
-// stay available through At, marked as Removed. names is the number of limit names that the
-// Registry has indexed.
+// newInForce indexes the limits of a set, which must be sorted by name. names is the number of limit
+// names that the Registry has indexed.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set), steps: slices.Clone(old.steps),
-		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, names*idsPerName),
+		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, names: names,
 	}
-	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.Index, b.Index) })
 	for _, l := range limits {
 		f.byName[l.Name] = l
-		f.byID[l.ID] = l
-		f.byID[l.ID+1] = l.previous
-		f.byID[l.ID+2] = l.next
 		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
-			f.byID[l.Locks.ID] = l.Locks
 			f.locks[l.Locks.Name] = l.Locks
 		}
 		if l.step != nil && !slices.Contains(f.steps, l.step) {
@@ -57,13 +52,6 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForc
 	}
 	slices.Sort(f.Plans)
 	f.Plans = slices.Compact(f.Plans)
-	for id, l := range old.byID {
-		if l != nil && f.byID[id] == nil {
-			removed := *l
-			removed.Removed = true
-			f.byID[id] = &removed
-		}
-	}
 	return f
 }
 
@@ -97,18 +85,9 @@ func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	return nil
 }
 
-// At returns the active or removed limit with the given ID, or nil if this process has never had
-// such a limit.
-func (f *InForce) At(id uint16) *Limit {
-	if int(id) < len(f.byID) {
-		return f.byID[id]
-	}
-	return nil
-}
-
 // Names returns the number of distinct limit names that this process has used. Every Limit.Index is
 // less than this number.
-func (f *InForce) Names() int { return len(f.byID) / idsPerName }
+func (f *InForce) Names() int { return f.names }
 
 // The refill clock ticks only as often as the limits require, because each tick wakes an otherwise
 // idle node.

@@ -42,8 +42,8 @@ func (l *Limit) Exempts(bucket string) bool {
 // ExemptsCustomer reports whether the client address in the parts of a normalized key is exempt
 // from the limit.
 func (l *Limit) ExemptsCustomer(parts []string) bool {
-	return len(l.Exempt) > 0 && l.ExemptsNetwork(key.NetworkIn(l.spec(), parts))
+	return len(l.Exempt) > 0 && l.ExemptsNetwork(key.NetworkIn(l.KeySpec, parts))
 }
 
 // ByAddress reports whether the client address is the limit's key or a part of it.
-func (l *Limit) ByAddress() bool { return key.AddressIndex(l.spec()) >= 0 }
+func (l *Limit) ByAddress() bool { return key.AddressIndex(l.KeySpec) >= 0 }

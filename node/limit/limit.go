@@ -18,7 +18,6 @@
 //	balance.go               the level, usage and debt of a bucket, for reporting
 //	lockout.go               the hidden limit that stores lockouts
 //	derived.go               values that front ends cache for each limit
-//	deprecated.go            released functions that the node no longer uses
 package limit
 
 import (
@@ -45,9 +44,7 @@ type Limit struct {
 	plans      *byPlan       // the limit's variant for each plan; nil if the Registry has no Customers
 	sizes      *sizes        // the variants for caller-supplied sizes; nil unless callers size the limit
 	Index      int           // index of the limit's counters; fixed for a name for the life of the process
-	ID         uint16        // identifies the limit, or one window of a quota; see InForce.At
 	Series     uint32        // identifies the limit's buckets in this process; for use within this module
-	Removed    bool          // the limit is no longer active, or not yet
 	Unlimited  bool          // the limit counts usage but denies nothing; Capacity is crdt.MaxCapacity
 	expires    bool          // the capacity and rate come from an override that has an expiry
 	keepsSteps bool          // this is the Locks of a limit with escalating lockouts
@@ -161,15 +158,6 @@ func (l *Limit) Segment(key string) int {
 // GlobalKey is the key of the single bucket of a limit with `key: global`, which all requests share.
 const GlobalKey = key.Everyone
 
-// spec returns KeySpec. If an external program has built the Limit without setting KeySpec, spec
-// parses Places instead.
-func (l *Limit) spec() key.Spec {
-	if len(key.Parts(l.KeySpec)) < len(l.Places) {
-		return key.Parse(l.Places)
-	}
-	return l.KeySpec
-}
-
 // Stored converts the key of a stored bucket or reservation to the key under which the limit counts
 // it now. The two differ if the key was stored without the current normalization, such as hashing.
 func (l *Limit) Stored(bucket string) string {
@@ -177,7 +165,7 @@ func (l *Limit) Stored(bucket string) string {
 		return bucket
 	}
 	shown := l.Shown(bucket)
-	return key.FromStored(l.spec(), shown) + bucket[len(shown):]
+	return key.FromStored(l.KeySpec, shown) + bucket[len(shown):]
 }
 
 // OverflowBuckets is the number of overflow buckets of a limit. Keys for which there is no room

@@ -26,14 +26,14 @@ func (l *Limit) ClientBits(part int, a netip.Addr) (bits int, ok bool) {
 	if !l.isAddress(part) {
 		return 0, false
 	}
-	return key.Parts(l.spec())[part].Bits(a), true
+	return key.Parts(l.KeySpec)[part].Bits(a), true
 }
 
-func (l *Limit) isAddress(part int) bool { return key.Parts(l.spec())[part].Source == key.IP }
+func (l *Limit) isAddress(part int) bool { return key.Parts(l.KeySpec)[part].Source == key.IP }
 
 // normalize returns the normalized form of a value for the given part of the limit's key.
 func (l *Limit) normalize(part int, value string) (string, error) {
-	value, err := key.Value(l.spec(), part, value, nil)
+	value, err := key.Value(l.KeySpec, part, value, nil)
 	if err != nil {
 		return "", api.Refuse("%v", err)
 	}
@@ -107,7 +107,7 @@ func clientSizes(set *crdt.Set) (sizes []clientSize) {
 // clientSize returns the size of a client in a part of the limit's key, for the address family of a
 // normalized value.
 func (l *Limit) clientSize(part int, value string) clientSize {
-	return clientSizeOf(l.Keys[part], &key.Parts(l.spec())[part], strings.Contains(value, ":"))
+	return clientSizeOf(l.Keys[part], &key.Parts(l.KeySpec)[part], strings.Contains(value, ":"))
 }
 
 // networkBlock returns the blocked network that contains the client address in the parts of a

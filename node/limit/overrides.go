@@ -14,7 +14,7 @@ import (
 // topUps holds the top-ups of a customer in the current window, by where they are stored.
 type topUps struct {
 	granted crdt.Milli // stored as grants in the customer's account; included in Limit.Capacity
-	slots   crdt.Milli // stored in the bucket's slots, as older nodes do; the bucket includes them in its level
+	slots   crdt.Milli // stored in the bucket's slots by Limiter.TopUp, or by an earlier release; the bucket includes them in its level
 }
 
 // Effective returns the capacity including all top-ups. It is the highest cost that a take may

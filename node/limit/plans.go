@@ -55,12 +55,6 @@ type Customer struct {
 	Asked uint32 // the value of PlanChanges at the time of the lookup
 }
 
-// Varies reports whether the limit's capacity and rate can depend on the key.
-//
-// Deprecated: Call [Limit.Of] or [Limit.For] unconditionally. They handle limits that do not vary,
-// and on a node, Varies is true for every limit.
-func (l *Limit) Varies() bool { return l.plans != nil || l.sizes != nil }
-
 // PlanChanges returns a counter that changes whenever cached account lookups become invalid. It
 // returns 0 as long as no customer has an account.
 func (l *Limit) PlanChanges() uint32 {
@@ -235,7 +229,7 @@ func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 	for i, value := range slices.Backward(parts) {
 		one := l.plans.customers.Look(l.Keys[i], value)
 		name, stored, _ := strings.Cut(one.Name, "=")
-		if stored != value && key.Parts(l.spec())[i].Hash {
+		if stored != value && key.Parts(l.KeySpec)[i].Hash {
 			one.Name = name + "=" + value // the account predates hashing of this key, so its name contains the secret; show the hash
 		}
 		switch {

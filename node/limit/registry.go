@@ -44,15 +44,8 @@ type Registry struct {
 	lags [crdt.Policies]lagHistory
 }
 
-// idsPerName is the number of IDs reserved for each limit name: one for the limit itself, and one
-// each for a quota's previous and next window.
-const idsPerName = 3
-
 // maxNames is the maximum number of distinct limit names over the life of a process. Indices are
 // never reused, and each costs 4 kB of counters, so the bound caps that memory at about 30 MB.
-//
-// The exact value has no significance: it is 65536/9, the most that would fit in Limit.ID with nine
-// IDs per name. Any value works as long as maxNames*idsPerName fits in a uint16.
 const maxNames = 7281
 
 // errNames is returned for a set of limits that would exceed maxNames.
@@ -159,7 +152,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		return nil, err
 	}
 	l := &Limit{
-		Definition: d, Index: index, ID: uint16(index * idsPerName), hash: xxhash.Sum64String(d.Name),
+		Definition: d, Index: index, hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
 	l.Strict = d.Strict && !d.Shadow // a limit in shadow mode denies nothing, so it must not fail closed

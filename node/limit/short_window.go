@@ -1,7 +1,6 @@
 package limit
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,16 +179,9 @@ func (l *Limit) RefillRate() crdt.Rate {
 	return l.Rate
 }
 
-// Step starts the short windows that are due, and returns when the next one starts, or the zero
-// time if there are none.
-func (f *InForce) Step(now time.Time) (next time.Time) {
+// Step starts the short windows that are due.
+func (f *InForce) Step(now time.Time) {
 	for _, c := range f.steps {
 		c.advance(now)
-		end := time.Unix(c.end.Load(), 0)
-		isFirst := next.IsZero() || end.Before(next)
-		if isFirst && slices.ContainsFunc(f.All, func(l *Limit) bool { return l.step == c }) {
-			next = end
-		}
 	}
-	return next
 }

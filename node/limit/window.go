@@ -48,9 +48,8 @@ func (g *Registry) addWindows(l *Limit) {
 	}
 	nextIsNear := l.Count > crdt.Generations
 	l.Count = crdt.Generations
-	beside := func(id uint16, at time.Time) *Limit {
+	beside := func(at time.Time) *Limit {
 		other := *l
-		other.ID += id
 		other.derived = new(derivedValues)
 		other.Withheld = 0
 		other.span = span{zone: l.zone, beside: true, spendable: 1}
@@ -63,10 +62,10 @@ func (g *Registry) addWindows(l *Limit) {
 		return &other
 	}
 	if l.keepsPrevious() {
-		l.previous = beside(1, l.start.Add(-time.Second))
+		l.previous = beside(l.start.Add(-time.Second))
 	}
 	if nextIsNear {
-		l.next = beside(2, l.end)
+		l.next = beside(l.end)
 	}
 }
 

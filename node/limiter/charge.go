@@ -199,9 +199,8 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 // TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which
 // is an *api.Refusal, nothing has changed.
 //
-// It stores the top-up in the bucket itself and not in a separate record, so nodes of all releases
-// understand it. Unlike a top-up through the node's API, it is not idempotent and is not written to
-// disk at once.
+// It stores the top-up in the bucket itself and not in a separate record. Unlike a top-up through
+// the node's API, it is not idempotent and is not written to disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	n.start.Use()
 	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {

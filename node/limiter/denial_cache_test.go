@@ -84,8 +84,7 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 	for i := 0; !sameShard(n, other, "alice"); i++ {
 		other = fmt.Sprint(i)
 	}
-	d := Decision{Limit: n.Find("bench"), Cost: 61} // a cost above the capacity, which /v1/check and CL.THROTTLE can request
-	n.TakeFrom(&d, other)
+	n.Draw([]Ask{ask(n, "bench", other, 61)}) // a cost above the capacity, which /v1/check and CL.THROTTLE can request
 	got, err := n.Take("bench", "alice", 60)
 	b, _ := n.Look("bench", "alice")
 	if err != nil || !got.Allowed {

@@ -47,9 +47,6 @@ func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 // takeSlowly handles the calls of Take that the fast path cannot, such as those with invalid
 // arguments, a key that needs normalization, or a limit that needs the full decision.
 func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) (Decision, error) {
-	if n.cfg.Decide != nil {
-		return n.cfg.Decide(name, text, cost)
-	}
 	a, k, err := n.newAsk(set, name, text, cost)
 	if skipsShadow(&a, err) {
 		a.pass()

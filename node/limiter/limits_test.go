@@ -65,7 +65,7 @@ func TestATakeThatComesLateIsCounted(t *testing.T) {
 	def := old.Definition
 	def.Capacity = 50 * crdt.Token
 	redefine(t, n, 2, def)
-	n.TakeFrom(&Decision{Limit: old, Cost: 10}, "alice")
+	n.TryTake(&Decision{Limit: old, Cost: 10}, "alice")
 	wantLevel(t, n, "alice", 40)
 }
 

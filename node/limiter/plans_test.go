@@ -127,6 +127,16 @@ func TestASmallerPlanMakesNoDebt(t *testing.T) {
 	}
 }
 
+// prepared returns an ask for one token, also if its customer is blocked.
+func prepared(t *testing.T, n *Limiter, name, key string) Ask {
+	t.Helper()
+	a, err := n.AskOne(name, key, 1)
+	if err != nil && !a.Blocked {
+		t.Fatal(err)
+	}
+	return a
+}
+
 // A block applies to a limit in shadow mode, and to a new key when the limit has no room for its
 // bucket.
 func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
@@ -142,9 +152,9 @@ func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
 		if d, err := n.Take(name, "acme", 1); !errors.As(err, &no) || !no.Blocks() {
 			t.Errorf("%s: Take: %+v, %v", name, d, err)
 		}
-		asks := []Ask{{Key: "first", Decision: Decision{Limit: n.Find(name), Cost: 1}}, {Key: "acme", Decision: Decision{Limit: n.Find(name), Cost: 1}}}
-		if n.TakeTogether(asks) || !asks[1].Blocked {
-			t.Errorf("%s: TakeTogether: %+v", name, asks[1].Decision)
+		asks := []Ask{prepared(t, n.Limiter, name, "first"), prepared(t, n.Limiter, name, "acme")}
+		if n.Draw(asks) || !asks[1].Blocked {
+			t.Errorf("%s: Draw: %+v", name, asks[1].Decision)
 		}
 	}
 }
@@ -164,8 +174,8 @@ func TestABlockedCustomerTakesNothing(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	asks := []Ask{{Key: "acme", Decision: Decision{Limit: n.Find("tokens"), Cost: 1}}, {Key: "other|eve", Decision: Decision{Limit: n.Find("requests"), Cost: 1}}}
-	if n.TakeTogether(asks) || !asks[0].Blocked || asks[0].RetryAfter != api.Never {
+	asks := []Ask{prepared(t, n.Limiter, "tokens", "acme"), prepared(t, n.Limiter, "requests", "other|eve")}
+	if n.Draw(asks) || !asks[0].Blocked || asks[0].RetryAfter != api.Never {
 		t.Errorf("%+v", asks[0].Decision)
 	}
 	if b, err := n.Charge("tokens", "acme", 70); err != nil || b.Used != 70*crdt.Token {

@@ -60,8 +60,8 @@ func TestBucketsOfOldKeysCountUnderTheNewOne(t *testing.T) {
 	}
 }
 
-// A peer of an older version uses unhashed API keys as bucket keys. Such buckets are not merged,
-// because this node would then store the secret.
+// A peer's bucket whose key is an unhashed API key is not merged, because this node would then store
+// the secret.
 func TestAPeersAPIKeysAreNotTakenIn(t *testing.T) {
 	older, n := keyedNode(t, ""), keyedNode(t, "header=X-API-Key,hash")
 	older.Take("bench", "sk-123", 30)

@@ -124,14 +124,6 @@ func (n *Limiter) noteCredit(b *store.Handle) {
 	}
 }
 
-// AdjustAside calls AdjustAsideIf without a filter.
-//
-// Deprecated: Use [AdjustAsideIf]. Several windows that start in the same minute have the same
-// generation, and AdjustAside cannot tell them apart.
-func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
-	AdjustAsideIf(n, e, window, takenAt, tokens, nil)
-}
-
 // AdjustAsideIf is like Adjust for a reservation's estimate in a quota bucket that is set aside:
 // unused since a config edit, but kept in case the edit is reverted. A revert then restores the
 // settled usage. The parameter window is the first generation of that bucket, and takenAt is as in

@@ -105,7 +105,7 @@ func TestRequestSeesOneSetOfLimits(t *testing.T) {
 		e := envoy.New(envoy.Config{Limiter: s.Limiter, Gate: &access.Gate{Free: access.Operator}, Logger: slog.New(slog.DiscardHandler)}, noMetrics{})
 		e.Replace(map[string][]config.EnvoyRule{"edge": {{Match: []config.EnvoyEntry{{Key: "org"}}, Limit: "a"}}})
 		const descriptor = `{"entries":[{"key":"org","value":"acme"}]}`
-		code, body, err := e.DecideJSON([]byte(`{"domain":"edge","descriptors":[`+descriptor+","+descriptor+"]}"), func(access.Who) error { return nil })
+		code, body, err := e.DecideJSON(t.Context(), []byte(`{"domain":"edge","descriptors":[`+descriptor+","+descriptor+"]}"), func(access.Who) error { return nil })
 		return fmt.Sprint(code, string(body), err)
 	}
 

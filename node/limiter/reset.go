@@ -31,8 +31,7 @@ func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true)
 // confirm the change.
 //
 // For a strict limit, it calls Share first to fetch the leader's buckets, and again to send back
-// the result. A new kind of Operation would need only one call, but a leader of an older release
-// would not understand it.
+// the result.
 func (n *Limiter) EndLockouts(asks []Ask) error {
 	n.start.Use()
 	if !n.Share(asks, nil) {
@@ -106,7 +105,7 @@ func (n *Limiter) reset(l *Limit, key string) {
 	b.Discard() // drop negative usage: it would pay for the takes of a peer that has evicted this bucket and started a new one
 	b.NoteReset(now)
 	if mode == store.Admit && l.Window == crdt.NoWindow {
-		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // a pending retry time keeps older peers from expiring the bucket and its reset time
+		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // a pending retry time keeps peers from expiring the bucket and its reset time
 	}
 }
 

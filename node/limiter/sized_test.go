@@ -19,15 +19,13 @@ func sizedNode(t testing.TB) *Limiter {
 
 func (n *Limiter) takeSized(t testing.TB, key string, capacity crdt.Milli, rate string, cost int64) Decision {
 	t.Helper()
-	a, err := n.AskOne("throttle", key, cost)
-	if err == nil {
-		err = a.Resize(limit.Size{Capacity: capacity * crdt.Token, Rate: mustRate(t, rate)})
-	}
+	l, err := n.Find("throttle").In(limit.Size{Capacity: capacity * crdt.Token, Rate: mustRate(t, rate)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.TakeFrom(&a.Decision, a.Key)
-	return a.Decision
+	asks := []Ask{{Key: l.SizedKey(key), Decision: Decision{Limit: l, Cost: cost}}}
+	n.Draw(asks)
+	return asks[0].Decision
 }
 
 // Calls that supply different capacities share one bucket and its usage. A different rate selects a
@@ -61,18 +59,17 @@ func TestCallersSizeALimit(t *testing.T) {
 // caller that supplies none.
 func TestTheConfigBoundsWhatCallersBring(t *testing.T) {
 	n := sizedNode(t)
-	a, err := n.AskOne("throttle", "k", 1000)
+	d, err := n.Take("throttle", "k", 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.TakeFrom(&a.Decision, a.Key)
-	if !a.Allowed || a.Level != 0 {
-		t.Errorf("%+v", a.Decision)
+	if !d.Allowed || d.Level != 0 {
+		t.Errorf("%+v", d)
 	}
 	for _, size := range []limit.Size{
 		{Capacity: 1001 * crdt.Token, Rate: mustRate(t, "1")}, {Rate: mustRate(t, "1")}, {Capacity: crdt.Token, Rate: mustRate(t, "101")}, {Capacity: crdt.Token},
 	} {
-		if err := a.Resize(size); err == nil {
+		if _, err := n.Find("throttle").In(size); err == nil {
 			t.Errorf("%+v was accepted", size)
 		}
 	}

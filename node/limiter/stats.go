@@ -59,8 +59,6 @@ func (n *Limiter) Stats() Stats {
 	}
 	if n.cfg.EachRunningKey != nil {
 		n.cfg.EachRunningKey(addRunning)
-	} else if n.cfg.EachRunning != nil {
-		n.cfg.EachRunning(func(name string, calls int64) { addRunning(name, "", calls) })
 	}
 	for _, l := range force.All {
 		st := &of[l.Index]

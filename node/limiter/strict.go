@@ -8,7 +8,6 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/store"
 )
 
 // One node of the cluster, the leader, carries out all operations on strict limits (see
@@ -68,9 +67,6 @@ type Coordinator interface {
 	Coordinates() bool
 	// Available reports whether this node can reach a coordinator.
 	Available() bool
-	// AfterStored calls refund once a majority has stored a reservation as it is now, or never if
-	// this node stops coordinating first.
-	AfterStored(id reservations.ID, refund func())
 }
 
 // HasStrict reports whether any active limit is strict.
@@ -223,13 +219,6 @@ func (n *Limiter) Coordinates() (here, available bool) {
 	return c != nil && c.Coordinates(), c != nil && c.Available()
 }
 
-// AfterStored calls Coordinator.AfterStored.
-//
-// Deprecated: A refund and its record are committed together.
-func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
-	n.cfg.Coordinator.AfterStored(id, refund)
-}
-
 // PackAsks returns the buckets and lockouts of asks as one batch.
 func (n *Limiter) PackAsks(asks []Ask) []byte {
 	all := make([]bucketOf, 0, len(asks))
@@ -253,10 +242,4 @@ func (n *Limiter) PackAsks(asks []Ask) []byte {
 // of the range.
 func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
 	return n.store.PackStrict(part, parts, cursor, size)
-}
-
-// StoreStrict merges a batch of committed buckets. Unlike a merge from gossip, it returns an error
-// if it drops a bucket that a strict limit needs.
-func (n *Limiter) StoreStrict(batch []byte) error {
-	return n.store.MergeCommitted(store.Committed{Batch: batch, Made: n.Now()})
 }

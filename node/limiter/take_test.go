@@ -60,14 +60,14 @@ func TestAnAtomicBatchTakesAllOrNothing(t *testing.T) {
 	bob := func(cost int64) Ask { return ask(n, "bench", "bob", cost) }
 
 	ds := []Ask{alice(40), bob(10), alice(40)}
-	if !n.TakeTogether(ds) || !ds[0].Allowed || !ds[2].Allowed || level("alice") != 20 || level("bob") != 90 {
+	if !n.Draw(ds) || !ds[0].Allowed || !ds[2].Allowed || level("alice") != 20 || level("bob") != 90 {
 		t.Errorf("%+v: alice %d, bob %d", ds, level("alice"), level("bob"))
 	}
 	if ds[2].RetryAfter != 0 || ds[2].ResetAfter != 2*time.Second {
 		t.Errorf("alice has 20 left, and in two seconds another 40: %v, %v", ds[2].RetryAfter, ds[2].ResetAfter)
 	}
 	ds = []Ask{bob(10), alice(15), alice(15)}
-	if n.TakeTogether(ds) || !ds[0].Allowed || ds[2].Allowed || level("alice") != 20 || level("bob") != 90 {
+	if n.Draw(ds) || !ds[0].Allowed || ds[2].Allowed || level("alice") != 20 || level("bob") != 90 {
 		t.Errorf("%+v: alice %d, bob %d", ds, level("alice"), level("bob"))
 	}
 	if ds[2].RetryAfter != time.Second || ds[0].RetryAfter != 0 {
@@ -109,7 +109,7 @@ func TestAnAtomicBatchBeyondMemory(t *testing.T) {
 		for _, k := range keys {
 			asks = append(asks, ask(n, "bench", k, 2))
 		}
-		if n.TakeTogether(asks) {
+		if n.Draw(asks) {
 			taken += 2 * crdt.Milli(len(keys)) * crdt.Token
 		}
 	}

@@ -35,11 +35,9 @@ func ask(n *Limiter, limit, key string, cost int64) Ask {
 	return Ask{Key: key, Decision: Decision{Limit: n.Find(limit), Cost: cost}}
 }
 
-func askAll(t testing.TB, n *Limiter, name, key string, cost int64) []Ask {
-	t.Helper()
-	asks, err := n.Ask(name, cost, func(*Limit) (string, error) { return key, nil })
-	if err != nil {
-		t.Fatal(err)
+func askAll(n *Limiter, name, key string, cost int64) (asks []Ask) {
+	for _, l := range n.Named(name) {
+		asks = append(asks, ask(n, l.Name, key, cost))
 	}
 	return asks
 }
@@ -63,8 +61,8 @@ func TestAGroupTakesAllOrNothing(t *testing.T) {
 	b := n.Buckets()
 	b.Drain(nil, false)
 	for i, want := range []string{"a4 b2 c8 d0", "a3 b1 c7 d0", "a2 b0 c6 d0", "a2 b0! c6 d0"} {
-		asks := askAll(t, n, "api", "alice", 1)
-		ok, news := n.TakeTogether(asks), len(b.Drain(nil, false))
+		asks := askAll(n, "api", "alice", 1)
+		ok, news := n.Draw(asks), len(b.Drain(nil, false))
 		if got := tell(asks); got != want || ok != (i < 3) || ok != (news > 0) {
 			t.Errorf("take %d: %v %s, want %s; %d buckets have news", i, ok, got, want, news)
 		}
@@ -72,8 +70,8 @@ func TestAGroupTakesAllOrNothing(t *testing.T) {
 			t.Errorf("take %d: %s speaks", i, speaks.Limit.Name)
 		}
 	}
-	asks := askAll(t, n, "api", "bob", 0) // to ask takes nothing
-	if ok, news := n.TakeTogether(asks), len(b.Drain(nil, false)); !ok || tell(asks) != "a5 b3 c9 d1" || news > 0 {
+	asks := askAll(n, "api", "bob", 0) // to ask takes nothing
+	if ok, news := n.Draw(asks), len(b.Drain(nil, false)); !ok || tell(asks) != "a5 b3 c9 d1" || news > 0 {
 		t.Errorf("asked: %v %s, %d buckets have news", ok, tell(asks), news)
 	}
 	for _, l := range n.Stats().Limits {
@@ -99,7 +97,7 @@ func TestGroupsAtOnce(t *testing.T) {
 						asks = append(asks, ask(n, string(rune('a'+i)), "alice", 1+int64(r.Intn(3))))
 					}
 				}
-				if n.TakeTogether(asks) {
+				if n.Draw(asks) {
 					for _, a := range asks {
 						taken[a.Limit.Name[0]-'a'].Add(a.Cost)
 					}
@@ -126,28 +124,28 @@ func TestAGroupFromBackupBuckets(t *testing.T) {
 	n.refill.State.Store(&refill.Authority{Speeds: [crdt.Policies]float64{1, 1, 1}})
 	n.SetFailover(true)
 	for i, want := range []string{"a0 b2", "a1 b1", "a0 b0", "a0! b0!"} {
-		asks := askAll(t, n, "api", "alice", 1)
-		if n.TakeTogether(asks); tell(asks) != want {
+		asks := askAll(n, "api", "alice", 1)
+		if n.Draw(asks); tell(asks) != want {
 			t.Errorf("take %d: %s, want %s", i, tell(asks), want)
 		}
 	}
 	asks := []Ask{ask(n, "a", "bob", 1), ask(n, "a", "bob", 2), ask(n, "b", "alice", 1)}
-	if n.TakeTogether(asks) || n.Find("a").Backup.Capacity != 2*crdt.Token {
+	if n.Draw(asks) || n.Find("a").Backup.Capacity != 2*crdt.Token {
 		t.Errorf("%s", tell(asks))
 	}
-	if one := []Ask{ask(n, "a", "bob", 1)}; !n.TakeTogether(one) || one[0].Backup {
+	if one := []Ask{ask(n, "a", "bob", 1)}; !n.Draw(one) || one[0].Backup {
 		t.Errorf("what was undone is missing: %+v", one)
 	}
-	if two := []Ask{ask(n, "a", "bob", 2)}; !n.TakeTogether(two) || !two[0].Backup {
+	if two := []Ask{ask(n, "a", "bob", 2)}; !n.Draw(two) || !two[0].Backup {
 		t.Errorf("what was undone is missing from the backup bucket: %+v", two)
 	}
 }
 
 func TestAGroupAllocatesNothing(t *testing.T) {
 	n := groupOf(t, nil, 1_000_000, 1_000_000, 1_000_000)
-	asks := askAll(t, n, "api", "alice", 1)
-	n.TakeTogether(asks)
-	if got := testing.AllocsPerRun(1000, func() { n.TakeTogether(asks) }); got != 0 {
+	asks := askAll(n, "api", "alice", 1)
+	n.Draw(asks)
+	if got := testing.AllocsPerRun(1000, func() { n.Draw(asks) }); got != 0 {
 		t.Errorf("%v allocations", got)
 	}
 }
@@ -163,7 +161,7 @@ func BenchmarkTakeTogether(b *testing.B) {
 				for i, l := range n.Named("api")[:len(keys)] {
 					asks[i] = Ask{Key: keys[i], Decision: Decision{Limit: l, Cost: 1}}
 				}
-				n.TakeTogether(asks)
+				n.Draw(asks)
 			}
 		})
 	}
@@ -183,10 +181,10 @@ func TestNoCostIsSoLargeThatItIsSmall(t *testing.T) {
 	n.Take("b", "dry", 5)
 	for _, cost := range []int64{math.MaxInt64, 1<<61 + 1, 1 << 61, 1<<60 + 1} {
 		asks := []Ask{ask(n, "a", "alice", cost), ask(n, "b", "dry", 1)}
-		if err := Impossible(asks); err == nil {
+		if err := n.Check("a", "alice", cost); err == nil {
 			t.Errorf("a cost of %d passes as possible", cost)
 		}
-		if n.TakeTogether(asks); asks[0].Allowed {
+		if n.Draw(asks); asks[0].Allowed {
 			t.Errorf("a cost of %d is allowed", cost)
 		}
 		if b, _ := n.Look("a", "alice"); b.Level != 5000 || len(b.Slots) != 0 {

@@ -264,7 +264,7 @@ func TestAWindowTurnsInsideARequest(t *testing.T) {
 	q.pass(2 * time.Millisecond)
 	peer.pass(12*time.Hour + time.Millisecond)
 	asks = append(asks, ask(q.Limiter, "bench", "alice", 20), ask(q.Limiter, "bench", "bob", 101))
-	if q.TakeTogether(asks) {
+	if q.Draw(asks) {
 		t.Error("101 of 100 were allowed")
 	}
 	if before, after := asks[0].Level, asks[1].Level; before != 30*crdt.Token || after != 100*crdt.Token {

@@ -16,7 +16,7 @@ import (
 )
 
 // An import is merged like the state of a peer, so it counts once however often and wherever it is
-// repeated, and older nodes need not know of it.
+// repeated.
 //
 // The stamp of an imported vote is the Unix time of the import in milliseconds, without the shift
 // that crdt.StampAt applies. So it reads as January 1970, before every real vote, and a later

@@ -163,8 +163,9 @@ func (b *Ballot) register() uint64 {
 	return min(max(1, binary.BigEndian.Uint64(sum[:])), remover-1)
 }
 
-// registers are where a rater's vote may be. They differ if the voting limit normalizes the rater: older nodes store a vote under the spelling
-// that it came with. Only hashes are stored, so such a vote can be found by that spelling alone.
+// registers are where a rater's vote may be. They differ if the voting limit normalizes the rater:
+// earlier releases stored a vote under the spelling that it came with. Only hashes are stored, so
+// such a vote can be found by that spelling alone.
 type registers struct{ normal, spelled uint64 }
 
 // registers applies the key rules of the voting limit, which may be nil.

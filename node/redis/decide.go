@@ -58,9 +58,6 @@ type scratch struct {
 
 // decisions returns the service that decides the commands.
 func (s *Server) decisions() decision.Service {
-	if s.Reservations == nil && s.API != nil {
-		return decision.Service{Limiter: s.Limiter, Reservations: s.API.Reservations}
-	}
 	return decision.Service{Limiter: s.Limiter, Reservations: s.Reservations}
 }
 

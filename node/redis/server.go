@@ -26,7 +26,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/access"
-	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -36,9 +35,6 @@ import (
 type Server struct {
 	Limiter      *limiter.Limiter
 	Reservations *reserve.Reservations
-
-	// Deprecated: set Reservations instead. The server uses only that field of the API.
-	API *httpapi.API
 
 	Gate    *access.Gate
 	Address string        // the address that the server listens on

@@ -104,15 +104,6 @@ func (r *Reservations) unlink(rec *reservation) {
 	}
 }
 
-// ReserveTogether takes an estimate from each limit of a group, or from a single limit if group is
-// "". It takes from all limits or from none, and stores each limit's decision in asks.
-func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
-	for i := range asks {
-		asks[i].Screen() //nolint:staticcheck // Go callers pass only bucket keys, which is all that the deprecated Screen needs
-	}
-	return r.reserveForProgram(group, asks, ttl)
-}
-
 // reserveForProgram calls ReserveScreened, and logs any denials. It is for the Go API, which
 // bypasses the decision service and its denial log.
 func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl time.Duration) (Reserved, error) {
@@ -131,9 +122,10 @@ func CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// ReserveScreened is like ReserveTogether for asks that the caller has already checked for blocks,
-// exemptions and excessive costs, as for limiter.Limiter.Draw. An estimate of 0 requires at least
-// one token in the bucket, but takes none.
+// ReserveScreened takes an estimate from each limit of a group, or from a single limit if group is
+// "". It takes from all limits or from none, and stores each limit's decision in asks. The caller
+// has already checked the asks for blocks, exemptions and excessive costs, as for
+// limiter.Limiter.Draw. An estimate of 0 requires at least one token in the bucket, but takes none.
 func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	if err := CheckTTL(ttl); err != nil {
 		return out, err

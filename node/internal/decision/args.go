@@ -236,7 +236,7 @@ func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	keys := appendKeyNames(nil, limits)
 	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
 		// The request has no key, so the unknown argument may be a key that contains "=", such as
-		// a=b. Released command lines detect that case by an error message that begins with the
+		// a=b. The command line detects that case by an error message that begins with the
 		// whole name and a colon, so do not redact the name.
 		return args.only("parameter", s.ArgNames(req), strings.Clone)
 	}

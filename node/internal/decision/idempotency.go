@@ -23,7 +23,7 @@ const (
 	KeyFirst             // the request was carried out, or denied
 	KeyAgain             // the request is a retry, and was not carried out again
 	KeyUnknown           // a refund has found no take with this key; if that take arrives later, it is canceled
-	KeyIgnored           // the request ran as if it had no key, because a member's release is too old or there is no room for the record
+	KeyIgnored           // the request ran as if it had no key, because there is no room for the record
 )
 
 // Again returns the value of the response field "again". It is nil unless an idempotency key was

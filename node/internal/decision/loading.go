@@ -10,8 +10,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// ErrLoading declines a call to a node that is loading. Released clients recognize the words
-// "nothing was", and try their next node.
+// ErrLoading declines a call to a node that is loading. Clients then try their next node.
 var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeLoading, Again: true,
 	Detail: "this node is still loading its data; nothing was changed; retry when /readyz returns 200, or on another node"}
 

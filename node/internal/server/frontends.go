@@ -52,7 +52,7 @@ func (s *Server) newAPI() *httpapi.API {
 	c.Gate, c.Logger = s.gate, s.Log
 	c.Metrics, c.Panics = s.metrics.registry, s.metrics.panics.WithLabelValues("http")
 	c.Reload = s.reload.onRequest
-	c.EnvoyJSONContext = s.envoy.DecideJSONContext
+	c.EnvoyJSON = s.envoy.DecideJSON
 	return httpapi.New(c)
 }
 

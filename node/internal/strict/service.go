@@ -137,21 +137,6 @@ func (s *Service) Coordinates() bool { return s.way() == group.Local }
 // Available reports whether this node reaches a leader.
 func (s *Service) Available() bool { return s.way() >= group.Local }
 
-// AfterStored commits a reservation to the log in the background, and calls refund if that
-// succeeds. It exists only because the released interface limiter.Coordinator requires it.
-func (s *Service) AfterStored(id reserve.Part, refund func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.running {
-		return
-	}
-	s.tasks.Go(func() {
-		if s.Limiter.Share(nil, []reserve.Part{id}) {
-			refund()
-		}
-	})
-}
-
 func (s *Service) way() group.Way {
 	route, _ := s.Route()
 	return route.Way

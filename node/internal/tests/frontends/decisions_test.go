@@ -83,7 +83,7 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 	wantNoSecret(t, f.Config.DataDir)
 }
 
-// The previous release stored the secret keys of a caller-sized limit without hashing them. A node
+// An earlier release stored the secret keys of a caller-sized limit without hashing them. A node
 // must hash such a key when it loads the bucket.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
@@ -92,7 +92,7 @@ func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.TakeFrom(&limiter.Decision{Limit: l, Cost: 4}, l.SizedKey("sk-secret")) //nolint:staticcheck // only this call still skips normalization
+	n.Draw([]limiter.Ask{{Key: l.SizedKey("sk-secret"), Decision: limiter.Decision{Limit: l, Cost: 4}}}) // Draw does not normalize keys
 	stop()
 	n, _, stop = nodetest.Start(t, c, node.New)
 	if res, err := n.Decide(node.Request{Limit: "throttle", Key: "sk-secret", Capacity: 10, RefillRate: "1/h"}); err != nil || res.Remaining != 5 {

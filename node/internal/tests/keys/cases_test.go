@@ -200,12 +200,12 @@ func source(place string) (kind, name string) {
 func (f *fixture) omitted(call, key string) bool {
 	if call == "Middleware" { // it hashes a long key first
 		key = string(api.AppendKey(nil, key))
-		return key != "" && (len(f.limit.InPath(key)) > 255 || len(f.names) > 1 && strings.Count(key, "|") != len(f.names)-1) //nolint:staticcheck // released programs call it
+		return key != "" && (len(f.inPath(key)) > 255 || len(f.names) > 1 && strings.Count(key, "|") != len(f.names)-1)
 	}
 	if !slices.Contains([]string{"Take", "Check", "Decide", "Reset", "Reserve", "Charge", "Credit", "Look"}, call) {
 		return false
 	}
-	normal := f.limit.InPath(key) //nolint:staticcheck // released programs call it
+	normal := f.inPath(key)
 	wrongParts := len(f.names) > 1 && strings.Count(key, "|") != len(f.names)-1
 	switch {
 	case key == "" || len(normal) > 255:
@@ -214,6 +214,14 @@ func (f *fixture) omitted(call, key string) bool {
 		return wrongParts || call != "Take"
 	}
 	return wrongParts && call != "Charge"
+}
+
+// inPath returns the key of the bucket that a URL path names.
+func (f *fixture) inPath(key string) string {
+	if len(f.names) == 0 {
+		return "global"
+	}
+	return api.InPath(f.places, key)
 }
 
 // settings returns what the config says about the limit's key.

@@ -72,7 +72,6 @@ func (f *fixture) keyCalls() []call {
 			return cmp.Or(f.resultOf(err), f.marked(b.Used.Tokens()))
 		}},
 		{"Reset", func(v []string) string { return f.resultOf(f.node.Reset(name, join(v))) }},
-		{"InPath", func(v []string) string { return quote(f.limit.InPath(join(v))) }}, //nolint:staticcheck // released programs call it
 		{"Stored", func(v []string) string { return quote(f.limit.Stored(join(v))) }},
 		{"api.InPath", func(v []string) string { return quote(api.InPath(f.places, join(v))) }},
 		{"api.Stored", func(v []string) string { return quote(api.Stored(f.places, join(v))) }},
@@ -129,10 +128,6 @@ func (f *fixture) namedCalls() []call {
 		}},
 		{"Decide-keys", func(v []string) string { return f.decide(node.Request{Keys: f.named(v)}) }},
 		{"ResetNamed", func(v []string) string { return f.resultOf(f.node.ResetNamed(name, f.named(v))) }},
-		{"KeyBy", func(v []string) string {
-			key, err := f.limit.KeyBy(func(key string) string { return f.named(v)[key] }) //nolint:staticcheck // released programs call it
-			return cmp.Or(f.resultOf(err), quote(key))
-		}},
 	}
 	if f.sized {
 		return calls
@@ -163,7 +158,7 @@ func (f *fixture) requestCalls() []call {
 	}
 }
 
-// partsCalls returns the functions that split or check a key instead of building one. A result with
+// partsCalls returns the functions that split a key instead of building one. A result with
 // a single part is formatted like a key, so that the golden file groups it with the calls that
 // return the same key.
 func (f *fixture) partsCalls() []call {
@@ -174,9 +169,7 @@ func (f *fixture) partsCalls() []call {
 		return quoteAll(parts)
 	}
 	return []call{
-		{"IsNormal", func(v []string) string { return strconv.FormatBool(f.limit.IsNormal(join(v))) }}, //nolint:staticcheck // released programs call it
 		{"Values", func(v []string) string { return list(api.Values(join(v), len(f.names))) }},
-		{"PartsInPath", func(v []string) string { return list(f.limit.PartsInPath(join(v))) }}, //nolint:staticcheck // released programs call it
 		{"Counted", func(v []string) string {
 			parts := make([]string, min(len(v), len(f.places)))
 			for i := range parts {

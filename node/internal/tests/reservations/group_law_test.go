@@ -32,11 +32,11 @@ func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) 
 // beginCall reserves tokens for a call, and returns the reservation's ID, or "" if a limit denies it.
 func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
 	m.T.Helper()
-	asks, err := m.Ask("chat", tokens, func(*limiter.Limit) (string, error) { return "acme", nil }) //nolint:staticcheck // as released programs reserve a group
-	if err != nil {
-		m.T.Fatal(err)
+	var asks []limiter.Ask
+	for _, l := range m.Named("chat") {
+		asks = append(asks, limiter.Ask{Key: "acme", Decision: limiter.Decision{Limit: l, Cost: tokens}})
 	}
-	out, err := m.ReserveTogether("chat", asks, ttl)
+	out, err := m.ReserveScreened("chat", asks, ttl)
 	if err != nil {
 		m.T.Fatal(err)
 	}
