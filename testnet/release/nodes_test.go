@@ -26,6 +26,7 @@ const (
 	ninthRelease    = "5c23f0f"
 	tenthRelease    = "57bd7ac"
 	eleventhRelease = "5f0db28"
+	twelfthRelease  = "270fc67"
 )
 
 const patience = time.Minute // the timeout for anything that takes seconds on an idle machine

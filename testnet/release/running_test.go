@@ -71,7 +71,7 @@ func metrics(t *testing.T, n *process.Node) (all []section) {
 	return all
 }
 
-var segment = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // matches the number and the writer in a segment's file name
+var segmentFile = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // matches the number and the writer in a segment's file name
 
 // files lists the files in the nodes' data directories, both while they run and after it has
 // stopped them. TestWhatWasStoredOpensWhole tests the content of these files.
@@ -84,7 +84,7 @@ func files(t *testing.T, nodes ...*process.Node) []section {
 				return fs.SkipDir
 			}
 			if err == nil && !file.IsDir() && path != "config.yaml" { // package process writes config.yaml, not the node
-				names = append(names, segment.ReplaceAllString(path, "%3A${1}N%3ANODE%3AWRITER"))
+				names = append(names, segmentFile.ReplaceAllString(path, "%3A${1}N%3ANODE%3AWRITER"))
 			}
 			return err
 		})

@@ -17,12 +17,12 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// checkSeventhRelease opens a fixture of three nodes that ran at compatibility level 2, with
+// checkLevel2Cluster opens a fixture of three nodes that ran at compatibility level 2, with
 // gossip.voters.
-func checkSeventhRelease(t *testing.T, store string) {
+func checkLevel2Cluster(t *testing.T, release, store string) {
 	issuer := httptest.NewServer(http.NotFoundHandler()) // so tokens verify only with the saved keys
 	t.Cleanup(issuer.Close)
-	f, stored := readBilling(t, seventhRelease, store)
+	f, stored := readBilling(t, release, store)
 	f.issuer = issuer.URL
 	f.limits = strings.ReplaceAll(f.limits, "ISSUER", issuer.URL)
 
@@ -30,7 +30,7 @@ func checkSeventhRelease(t *testing.T, store string) {
 	if store == "backup" {
 		nodes = f.startClusterFromBackup(t)
 	} else {
-		nodes = f.startOnDisks(t, store)
+		nodes = f.startTrio(t, store)
 	}
 	stored.check(t, nodes)
 	n := nodes[0]
@@ -40,7 +40,7 @@ func checkSeventhRelease(t *testing.T, store string) {
 	checkBansByPath(t, n)
 	checkOverdrawnChain(t, n, stored.Overdrawn)
 	awaitUsed(t, n, "members/signed-in", 2)
-	if store != "backup" { // which has no keys
+	if strings.HasPrefix(store, "trio-") { // only disks have the keys
 		checkSavedKeys(t, n, signToken(t, issuer.URL))
 	}
 	for _, n := range nodes {

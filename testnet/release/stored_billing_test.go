@@ -20,22 +20,23 @@ type storedBilling struct {
 }
 
 // readBilling returns a fixture whose nodes start a minute after it was stored. In "trio-outage",
-// two nodes were killed while the third was down, and must decide without it. In "trio-voters", the
-// nodes were stopped in turn, and the first two must decide without the last.
+// two nodes were killed while the third was down, and must decide without it, unless they ran
+// d343fc4. In "trio-voters", the nodes were stopped in turn, and the first two must decide without
+// the last.
 func readBilling(t *testing.T, release, store string) (fixture, storedBilling) {
 	var answers map[string]storedBilling
 	f := fixture{release: release}
 	f.readJSON(t, "answers.json", &answers)
 	stored := answers[store]
 	f.limits, f.clock = readFile(t, f.path("config.template")), time.Unix(stored.Made, 0).Add(time.Minute)
-	if store == "trio-outage" || store == "trio-voters" {
+	if store == "trio-outage" && release != fifthRelease || store == "trio-voters" {
 		f.absent = "edge-3"
 	}
 	return f, stored
 }
 
 // checkFifthRelease opens a fixture whose killed nodes have their last decisions only in the
-// journal. Each left a file, journal/mark, which says that its journal has all its decisions.
+// journal. That release has no Raft log, so strict limits wait for all of its voters.
 func checkFifthRelease(t *testing.T, archive string) {
 	f, stored := readBilling(t, fifthRelease, archive)
 	nodes := f.startOnDisks(t, archive)

@@ -3,6 +3,7 @@ package release_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"net/http"
@@ -41,6 +42,7 @@ func runNodeWithClock(offset string) error {
 	if c.WallAhead, err = time.ParseDuration(offset); err != nil {
 		return err
 	}
+	c.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	n, err := node.New(c)
 	if err != nil {
 		return err

@@ -13,8 +13,9 @@ import (
 // checkProvisionalLockouts opens the disk of a node that has locked three customers out while its
 // Redis was down. That Redis has the plan of locked-paying, and locked-upgraded got its plan after
 // the lockout had begun.
-func checkProvisionalLockouts(t *testing.T) {
-	f, _ := readBilling(t, eleventhRelease, "solo-provisional")
+func checkProvisionalLockouts(t *testing.T, release string) {
+	f, _ := readBilling(t, release, "solo-provisional")
+	f.env = []string{"OPENCLAW_MAX_MEMORY=256MiB"} // so the node reads memory.json
 	f.limits = `compatibility_level: 2
 cluster: fixture
 keys: {org: {header: X-Org}}
@@ -23,12 +24,7 @@ limits:
   - {name: quota, key: org, capacity: 1000, window: lifetime}
   - {name: login, key: org, capacity: 1, refill_rate: 0.06/d, lockout: 365d}
 `
-	dir := t.TempDir()
-	if err := extract(f.path("solo-provisional.tar.gz"), dir); err != nil {
-		t.Fatal(err)
-	}
-	home := filepath.Join(dir, "edge-1")
-	replaceRosterAddresses(t, filepath.Join(home, "roster"))
+	home := filepath.Join(f.unpack(t, "solo-provisional"), "edge-1")
 	stillLocked := []exchange{
 		{"/v1/take/login/locked-free", `"locked":true`},
 		{"/v1/take/login/locked-upgraded", `"locked":true`},

@@ -58,6 +58,28 @@ func TestInitUpdatesTheDirectoryOfARelease(t *testing.T) {
 	}
 }
 
+// A directory of 270fc67 also names a monitoring machine, and a removed node that deploy.sh has yet
+// to stop.
+func TestInitKeepsTheMachinesOfARelease(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	binary := process.Binary(t)
+	dir := filepath.Join(fixture{release: twelfthRelease}.unpack(t, "init-deploying"), "fixture")
+	// The fixture has no private keys, so the CA comes from a new directory.
+	keys := t.TempDir()
+	run(t, keys, binary, "init", ".", "eu=edge-1.example", "--cluster", "fixture")
+	for _, name := range []string{"ca.key", "ca.pem"} {
+		writeFile(t, filepath.Join(dir, name), readFile(t, filepath.Join(keys, name)))
+	}
+	run(t, dir, binary, "init", ".", "sa=edge-4.example")
+	run(t, dir, binary, "check", "--strict", "edge-4.example/edge.yaml")
+	for _, host := range []string{"monitor.example", "retired.example", "edge-4.example"} {
+		if !strings.Contains(readFile(t, filepath.Join(dir, "deploy.sh")), host) {
+			t.Errorf("deploy.sh lacks %s", host)
+		}
+	}
+}
+
 // init records the step that each rotation has reached, so it must continue from the record of a
 // release. That record has digests of private keys, which do not belong in testdata, so the
 // release's own program writes the directory.

@@ -88,17 +88,24 @@ func postponePauses(t *testing.T, file string, by time.Duration) {
 	writeFile(t, file, string(text))
 }
 
+const incompleteLimits = "compatibility_level: 2\ncluster: fixture\nkeys: {org: {header: X-Org}}\nlimits: [{name: quota, key: org, capacity: 1000, window: lifetime}]\n"
+
+// checkPartialBackup restores the backup of a node that knew that its data was incomplete.
+func checkPartialBackup(t *testing.T) {
+	f, _ := readBilling(t, twelfthRelease, "solo-incomplete")
+	f.limits = incompleteLimits
+	n := f.starter(t, "kv: {backend: local}")(process.Options{})
+	n.Ready(patience)
+	restore(t, n, readFile(t, f.path("solo-incomplete.backup")))
+	awaitUsed(t, n, "quota/ann", 7)
+}
+
 // checkIncompleteSnapshots opens the disk of a node that has never reached its Redis. It must still
 // know that its exports are partial.
-func checkIncompleteSnapshots(t *testing.T) {
-	f, _ := readBilling(t, tenthRelease, "solo-incomplete")
-	f.limits = "compatibility_level: 2\ncluster: fixture\nkeys: {org: {header: X-Org}}\nlimits: [{name: quota, key: org, capacity: 1000, window: lifetime}]\n"
-	dir := t.TempDir()
-	if err := extract(f.path("solo-incomplete.tar.gz"), dir); err != nil {
-		t.Fatal(err)
-	}
-	home := filepath.Join(dir, "edge-1")
-	replaceRosterAddresses(t, filepath.Join(home, "roster"))
+func checkIncompleteSnapshots(t *testing.T, release string) {
+	f, _ := readBilling(t, release, "solo-incomplete")
+	f.limits = incompleteLimits
+	home := filepath.Join(f.unpack(t, "solo-incomplete"), "edge-1")
 	n := f.starter(t, fmt.Sprintf("kv: {backend: none}, redis: {url: 'redis://%s'}", process.FreeAddr(t)))(process.Options{Dir: home})
 	n.Ready(patience)
 	awaitUsed(t, n, "quota/ann", 7)

@@ -102,7 +102,7 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 		checks[sixthRelease+"/"+store] = func(t *testing.T) { checkSixthRelease(t, store) }
 	}
 	for _, store := range []string{"trio-killed", "trio-voters", "backup"} {
-		checks[seventhRelease+"/"+store] = func(t *testing.T) { checkSeventhRelease(t, store) }
+		checks[seventhRelease+"/"+store] = func(t *testing.T) { checkLevel2Cluster(t, seventhRelease, store) }
 	}
 	for _, store := range []string{"trio-deltas", "kv", "redis"} {
 		checks[eighthRelease+"/"+store] = func(t *testing.T) { checkEighthRelease(t, store) }
@@ -111,9 +111,17 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 		checks[ninthRelease+"/"+store] = func(t *testing.T) { checkNinthRelease(t, store) }
 	}
 	checks[tenthRelease+"/trio-minority"] = checkRestartInAMinority
-	checks[tenthRelease+"/solo-incomplete"] = checkIncompleteSnapshots
-	checks[eleventhRelease+"/solo-provisional"] = checkProvisionalLockouts
+	checks[tenthRelease+"/solo-incomplete"] = func(t *testing.T) { checkIncompleteSnapshots(t, tenthRelease) }
+	checks[eleventhRelease+"/solo-provisional"] = func(t *testing.T) { checkProvisionalLockouts(t, eleventhRelease) }
 	checks[eleventhRelease+"/trio-unmet"] = checkUnmetVoter
+	for _, store := range []string{"trio-killed", "kv", "backup"} {
+		checks[twelfthRelease+"/"+store] = func(t *testing.T) { checkLevel2Cluster(t, twelfthRelease, store) }
+	}
+	checks[twelfthRelease+"/solo-incomplete"] = func(t *testing.T) { checkIncompleteSnapshots(t, twelfthRelease) }
+	checks[twelfthRelease+"/partial backup"] = checkPartialBackup
+	checks[twelfthRelease+"/solo-provisional"] = func(t *testing.T) { checkProvisionalLockouts(t, twelfthRelease) }
+	checks[twelfthRelease+"/trio-rolled-back"] = checkVoidLog
+	checks[twelfthRelease+"/solo-rolled-back"] = checkStaleManifest
 	checks[secondRelease+"/a year later"] = func(t *testing.T) { checkSecondRelease(t, "stopped", 366*24*time.Hour) }
 	checks[thirdRelease+"/a year later"] = func(t *testing.T) { checkThirdRelease(t, "killed", 366*24*time.Hour) }
 	checks[thirdRelease+"/votes file"] = checkVotesFile
