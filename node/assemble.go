@@ -82,8 +82,7 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	n.strict = strict.New(strict.Config{
 		Node: cfg.Node, Writer: uint64(n.writer), NonVoter: cfg.NoVote, Isolated: n.isolated(), Peers: n.gossip, Refill: n.refill,
 		Round: n.cfg.RoundRegion, Log: n.log,
-		Unread:         func(local bool) []string { return n.storage.Unread(local) }, // the storage is created later
-		SnapshotIntact: func() bool { return n.storage.SnapshotIntact() },
+		Unread: func(local bool) []string { return n.storage.Unread(local) }, // the storage is created later
 	})
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)

@@ -14,12 +14,9 @@ const (
 	MethodRelayCommit   gossip.Method = 6 // pass MethodCommit on to a member that the caller cannot reach
 	MethodWait          gossip.Method = 7 // handle messages about queues
 
-	// Strict limits.
-	MethodElectionStatus  gossip.Method = 8  // report your state in the election of releases without a log
+	// Strict limits. The numbers 8, 11 and 12 are retired, and must not be used again.
 	MethodCopy            gossip.Method = 9  // send a page of your strict state
 	MethodDecide          gossip.Method = 10 // decide a batch for a node that does not apply the log
-	MethodRelayDecide     gossip.Method = 11 // pass such a batch on to the coordinator; only used with releases without a log
-	MethodStoreDecisions  gossip.Method = 12 // store the decisions of a coordinator without a log
 	MethodEstablished     gossip.Method = 13 // say whether you are new to the cluster
 	MethodCopySummary     gossip.Method = 14 // send checksums of your strict state
 	MethodCopyDifferences gossip.Method = 15 // send the strict state that differs from the caller's

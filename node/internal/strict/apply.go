@@ -106,8 +106,6 @@ func (m machine) Skipped() {
 	}
 }
 
-func (m machine) Floor() uint64 { return m.floor() }
-
 // Receive passes a peer's batch to the leader's loop. It drops a malformed message.
 func (m machine) Receive(_ uint64, msg []byte) {
 	if b, err := decodeBatch(msg); err == nil {

@@ -7,8 +7,6 @@ import (
 
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/group"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 const (
@@ -97,7 +95,7 @@ func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
 // ended. The wait is needed because a peer can announce the next term just before that term's first
 // entry arrives.
 func (s *Service) resolveDoubt(ctx context.Context, w *waiter) verdict {
-	if s.NonVoter || w.term.Log == 0 {
+	if s.NonVoter {
 		return verdict{outcome: unknown}
 	}
 	select {
@@ -148,7 +146,7 @@ func (s *Service) attempt(ctx context.Context, b *batch) verdict {
 	switch {
 	case route.Term != b.term || route.Way < group.Local:
 		return verdict{outcome: refused}
-	case route.Way == group.Relayed || route.Way == group.Legacy:
+	case route.Way == group.Relayed:
 		return s.call(ctx, route, b)
 	}
 	return s.sendToLeader(ctx, b)
@@ -190,18 +188,11 @@ func (s *Service) sendToLeader(ctx context.Context, b *batch) verdict {
 }
 
 // call sends a batch in a gossip call, and returns the verdict in the response. The recipient is a
-// peer that applies the log, or a node of an older release.
+// peer that applies the log.
 func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict {
 	to, ok := s.member(route.To)
 	if !ok {
 		return verdict{outcome: refused}
-	}
-	leader, _ := s.member(route.Leader)
-	b.originName = xxhash.Sum64String(s.Node)
-	b.leader, b.leaderName = route.Leader, xxhash.Sum64String(leader.Node)
-	method := peerapi.MethodDecide
-	if route.Way == group.Legacy && route.To != route.Leader {
-		method = peerapi.MethodRelayDecide
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -209,7 +200,7 @@ func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict
 		s.awaitOtherPeer(ctx, route.To)
 		cancel()
 	})
-	response, err := s.Peers.Call(ctx, to, method, b.encode())
+	response, err := s.Peers.Call(ctx, to, peerapi.MethodDecide, b.encode())
 	if err != nil {
 		return verdict{outcome: unknown}
 	}
@@ -247,23 +238,19 @@ func (s *Service) awaitOtherPeer(ctx context.Context, peer uint64) {
 // answerDecide handles the call of a node that does not apply the log. It passes the batch to the
 // leader, and responds with the verdict.
 func (s *Service) answerDecide(request []byte) ([]byte, error) {
-	received, err := decodeBatch(bytes.Clone(request))
+	b, err := decodeBatch(bytes.Clone(request))
 	if err != nil {
 		return nil, err
 	}
-	b := received
 	route, _ := s.Route()
-	if b.term.Log == 0 && b.leader == route.Leader { // an older node names the same leader, but with a term from its own election
-		b.term = route.Term
-	}
 	v := verdict{outcome: refused}
 	if b.term == route.Term && (route.Way == group.Local || route.Way == group.Direct) {
 		ctx, cancel := context.WithTimeout(s.life, Deadline)
 		defer cancel()
 		v = s.sendToLeader(ctx, &b)
 	}
-	v = s.recall(&received, v)
-	return v.encode(&received), nil
+	v = s.recall(&b, v)
+	return v.encode(), nil
 }
 
 // recall returns the verdict to send for a batch that this node has relayed. Gossip repeats a call

@@ -108,7 +108,7 @@ func (l *leader) follow(route group.Route) bool {
 // tick does the periodic work, and returns the time until the next tick.
 func (l *leader) tick() time.Duration {
 	way := l.way()
-	if way == group.Relayed || way == group.Legacy { // this node receives no entries, so it advances the expiry time of reservation records itself
+	if way == group.Relayed { // this node receives no entries, so it advances the expiry time of reservation records itself
 		at, _ := l.state.NextHorizon()
 		l.records().RaiseHorizon(at)
 	}

@@ -11,8 +11,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Operations and their results are encoded as follows. Older releases use the same formats, but
-// lack renewals and sliding windows.
+// Operations and their results are encoded as follows.
 //
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], effects, hash of the idempotency key or ID to renew
 //	           a credit for past takes of sliding windows ends with takeTimes, and then the time of each ask's take

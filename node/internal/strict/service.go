@@ -86,7 +86,7 @@ func (s *Service) Attach(d Data) {
 // Handlers returns the handlers of the gossip methods that the service and its group implement.
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	all := s.Group.Handlers()
-	all[peerapi.MethodDecide], all[peerapi.MethodRelayDecide] = s.answerDecide, s.answerDecide
+	all[peerapi.MethodDecide] = s.answerDecide
 	return all
 }
 

@@ -14,14 +14,13 @@ import (
 
 // Every message is a sequence of varints and byte strings (package codec):
 //
-//	node     hash of its name, writer
 //	effects  buckets, records
 //	writes   [kind, batch …]
-//	batch    origin node, id, floor, leader node, term, leader's writer, hash of its name, edition, flags, [operation…], log, after, writes
-//	verdict  outcome, term, leader's writer, hash of its name, [result…], effects, number
+//	batch    0, origin's writer, id, floor, 0, 0, term, 0, 0, edition, flags, [operation…], log, after, writes
+//	verdict  outcome, 0, 0, 0, [result…], effects, number
 //	entry    format 1, leader's writer, number, time, clock, horizon, origin's writer, id, [result…], effects, writes
 //
-// Older releases end a batch after its operations, and a verdict after its effects.
+// A 0 is a retired field. It keeps the positions of the others, and readers ignore its value.
 const entryFormat = 1
 
 // batchID identifies a batch by its sender's writer ID and a serial number. It stays the same when
@@ -38,33 +37,36 @@ type batch struct {
 	writes     []durable.Batch // copied into the entry unchanged; see Service.Commit
 	after      uint64          // the number of an entry that the leader must have applied first
 
-	originName, leader, leaderName uint64 // only older releases use these
-
 	arrived time.Time // when the batch reached the leader; not encoded
 }
 
 func (b *batch) encode() []byte {
-	w := make(codec.Writer, 0, 512).Uint(b.originName, b.origin, b.serial, b.floor, b.leaderName, b.leader)
-	w = w.Uint(b.term.Number, b.leader, b.leaderName, b.edition).Flags().List(b.operations)
+	w := make(codec.Writer, 0, 512).Uint(0, b.origin, b.serial, b.floor, 0, 0)
+	w = w.Uint(b.term.Number, 0, 0, b.edition).Flags().List(b.operations)
 	return appendWrites(w.Uint(b.term.Log, b.after), b.writes)
 }
 
 func decodeBatch(encoded []byte) (b batch, err error) {
 	r := codec.NewReader(encoded)
-	b.originName, b.origin = r.Uint(), r.Uint()
+	skipRetired(r, 1)
+	b.origin = r.Uint()
 	b.serial, b.floor = r.Uint(), r.Uint()
-	b.leaderName, b.leader = r.Uint(), r.Uint()
+	skipRetired(r, 2)
 	b.term.Number = r.Uint()
-	_, _ = r.Uint(), r.Uint() // the leader's writer ID and name again
+	skipRetired(r, 2)
 	b.edition = r.Uint()
 	r.Flags()
 	b.operations = r.List()
-	if len(r.Rest()) > 0 {
-		b.term.Log = r.Uint()
-		b.after = r.Uint()
-		b.writes = readWrites(r)
-	}
+	b.term.Log = r.Uint()
+	b.after = r.Uint()
+	b.writes = readWrites(r)
 	return b, r.Err()
+}
+
+func skipRetired(r *codec.Reader, fields int) {
+	for range fields {
+		r.Uint()
+	}
 }
 
 // outcome is the result of one attempt to send a batch. The numbers are part of the wire format.
@@ -84,22 +86,18 @@ type verdict struct {
 	number  uint64 // entry.number of the batch's entry
 }
 
-func (v *verdict) encode(to *batch) []byte {
-	w := make(codec.Writer, 0, 1024).Uint(uint64(v.outcome), to.term.Number, to.leader, to.leaderName).List(v.results)
+func (v *verdict) encode() []byte {
+	w := make(codec.Writer, 0, 1024).Uint(uint64(v.outcome), 0, 0, 0).List(v.results)
 	return appendEffects(w, v.effects).Uint(v.number)
 }
 
 func decodeVerdict(encoded []byte) (v verdict, err error) {
 	r := codec.NewReader(encoded)
 	v.outcome = outcome(r.UpTo(uint64(committed)))
-	r.Uint() // the term
-	r.Uint() // the leader's writer ID
-	r.Uint() // the leader's name
+	skipRetired(r, 3)
 	v.results = r.List()
 	v.effects = readEffects(r)
-	if len(r.Rest()) > 0 {
-		v.number = r.Uint()
-	}
+	v.number = r.Uint()
 	return v, r.Err()
 }
 

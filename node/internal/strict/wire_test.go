@@ -19,8 +19,9 @@ var (
 	someEffects = private.Effects{Buckets: []byte("b"), Records: []byte("rs")}
 	someWrites  = []durable.Batch{{Kind: 4, Data: []byte("w")}}
 	aBatch      = batch{batchID: batchID{301, 5}, floor: 4, term: group.Term{Log: 9, Number: 7}, edition: 8, operations: [][]byte{{1}, {}},
-		writes: someWrites, after: 6, originName: 3, leader: 300, leaderName: 2}
-	aLimit = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
+		writes: someWrites, after: 6}
+	aVerdict = verdict{committed, [][]byte{{1}, {}}, someEffects, 6}
+	aLimit   = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
 )
 
 // message describes one wire format, with an example value and its expected encoding.
@@ -35,16 +36,10 @@ func format[T any](name, golden string, example T, encode func(*T) []byte, decod
 	return message{name, golden, example, func(v any) []byte { m := v.(T); return encode(&m) }, func(b []byte) (any, error) { return decode(b) }}
 }
 
-// These are the encodings that older releases send, in hex.
-const (
-	releasedBatch   = "03ad02050402ac0207ac0202080002010100"
-	releasedVerdict = "0307ac0202020101000162027273"
-)
-
 // messages must keep their bytes: nodes of different versions exchange them, and entries are stored.
 var messages = []message{
-	format("batch", releasedBatch+"090601040177", aBatch, (*batch).encode, decodeBatch),
-	format("verdict", releasedVerdict+"06", verdict{committed, [][]byte{{1}, {}}, someEffects, 6}, func(v *verdict) []byte { return v.encode(&aBatch) }, decodeVerdict),
+	format("batch", "00ad0205040000070000080002010100090601040177", aBatch, (*batch).encode, decodeBatch),
+	format("verdict", "0300000002010100016202727306", aVerdict, (*verdict).encode, decodeVerdict),
 	format("entry", "01ac0206020206ad0205010101016202727301040177", entry{300, 6, 1, 2, 3, batchID{301, 5}, [][]byte{{1}}, someEffects, someWrites}, (*entry).encode, decodeEntry),
 	format("operation", "0101678094ebdc0301016c016b0300010000",
 		limiter.Operation{Kind: limiter.OpReserve, Group: "g", TTL: time.Second, Asks: []limiter.Ask{{Key: "k", Decision: limiter.Decision{Limit: aLimit, Cost: 3, Exempt: true}}}},
@@ -80,11 +75,22 @@ func TestMessagesKeepTheirBytes(t *testing.T) {
 			}
 		}
 		for size := range encoded {
-			isReleased := m.golden[:2*size] == releasedBatch || m.golden[:2*size] == releasedVerdict
-			if _, err := m.decode(encoded[:size]); (err == nil) != isReleased {
+			if _, err := m.decode(encoded[:size]); err == nil {
 				t.Errorf("%s: truncated to %d bytes: %v", m.name, size, err)
 			}
 		}
+	}
+}
+
+// The previous release fills the retired fields when it relays a batch.
+func TestRetiredFieldsAreIgnored(t *testing.T) {
+	b, _ := hex.DecodeString("03ad02050402ac0207ac0202080002010100090601040177")
+	if got, err := decodeBatch(b); err != nil || !reflect.DeepEqual(got, aBatch) {
+		t.Errorf("the batch is %+v, %v", got, err)
+	}
+	b, _ = hex.DecodeString("0307ac020202010100016202727306")
+	if got, err := decodeVerdict(b); err != nil || !reflect.DeepEqual(got, aVerdict) {
+		t.Errorf("the verdict is %+v, %v", got, err)
 	}
 }
 

@@ -24,8 +24,7 @@ func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
 	began := time.Now()
 	wasLeader := s.Coordinates()
 	r := &request{writes: writes, isIdempotent: true, term: term, weight: streamWeight + 1} // too heavy to share a batch
-	// The coordinator of an older release has no log, so it reports no entry.
-	if s.enqueue(r, began) == nil || r.entry == 0 {
+	if s.enqueue(r, began) == nil {
 		return false
 	}
 	s.denials.clear()
@@ -70,8 +69,8 @@ func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
 
 func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 	buckets, records := s.records().Pack(asks, parts)
-	// Records with fields that older releases cannot read (see Reservation.Tagged) get a batch of
-	// their own. A node that is rolled back can then still read the others.
+	// Tagged records (see Reservation.Tagged) belong to another collection, so they get a batch of
+	// their own.
 	var plain, tagged reservations.Packer
 	_ = reservations.Each(records, func(r *reservations.Reservation) { // cannot fail, because Pack has just encoded them
 		if r.Tagged() {

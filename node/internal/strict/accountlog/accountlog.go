@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
@@ -77,7 +76,7 @@ func (l *Log) WriteGrant(ctx context.Context, w account.GrantWrite) (account.Com
 		case committed:
 			return res.Committed, l.mergeRecord(res.Record)
 		case rejected:
-			return account.Committed{}, errcode.With(errcode.Infer(&res.refusal), &res.refusal)
+			return account.Committed{}, &res.refusal
 		case inDoubt:
 			return account.Committed{}, account.ErrInDoubt
 		case notExecuted:

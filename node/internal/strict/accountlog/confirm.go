@@ -7,17 +7,12 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
 // Confirm implements account.Log.
 func (l *Log) Confirm(ctx context.Context, batches []durable.Batch) bool {
 	if !l.Accounts.Limiter.HasStrict() {
 		return l.reachesMajority(ctx, batches)
-	}
-	if route, _ := l.Strict.Route(); route.Way == group.Legacy {
-		isCoordinator := func(m gossip.Member) bool { return m.Writer == route.Leader }
-		return l.reachesMajority(ctx, batches) && l.sendTo(ctx, batches, isCoordinator) == 1
 	}
 	for _, b := range batches {
 		if b.Kind != account.RecordsKind || len(b.Data) == 0 {

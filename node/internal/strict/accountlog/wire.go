@@ -18,7 +18,7 @@ import (
 //
 //	request   nonce, log, term, hash of the limits, limit, key, ID, tokens, flags
 //	response  outcome, and then if committed: tokens, debt paid, flags, record
-//	                            if rejected:  status, flags, detail, code (older nodes send none)
+//	                            if rejected:  status, flags, detail, code
 
 type request struct {
 	account.GrantWrite
@@ -72,9 +72,6 @@ func (res response) encode() []byte {
 		return w.Int(res.Tokens).Uint(math.Float64bits(res.DebtPaid)).Flags(&res.Again, &res.Revoked).Bytes(res.Record)
 	case rejected:
 		w = w.Uint(uint64(res.refusal.Status)).Flags(&res.refusal.Again).String(res.refusal.Detail)
-		if res.refusal.Code == "" { // relayed from an older leader
-			return w
-		}
 		return w.String(string(res.refusal.Code))
 	default:
 		return w
@@ -94,9 +91,7 @@ func decodeResponse(b []byte) (res response, err error) {
 		res.refusal.Status = int(r.UpTo(maxStatus))
 		r.Flags(&res.refusal.Again)
 		res.refusal.Detail = string(r.Bytes())
-		if len(r.Rest()) > 0 {
-			res.refusal.Code = api.Code(r.Bytes())
-		}
+		res.refusal.Code = api.Code(r.Bytes())
 		if res.refusal.Status < http.StatusBadRequest {
 			r.Fail()
 		}

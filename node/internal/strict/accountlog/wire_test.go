@@ -16,7 +16,6 @@ var goldenResponses = map[string]response{
 	"\x00":                  {outcome: notExecuted},
 	"\x01":                  {outcome: inDoubt},
 	"\x02\x0a\x00\x02\x01r": {outcome: committed, Committed: account.Committed{Granted: account.Granted{Tokens: 5, Revoked: true}, Record: []byte("r")}},
-	"\x03\x99\x03\x01\x01d": {outcome: rejected, refusal: api.Refusal{Status: 409, Again: true, Detail: "d"}},
 
 	"\x03\x99\x03\x01\x01d\x05other": {outcome: rejected, refusal: api.Refusal{Status: 409, Again: true, Detail: "d", Code: api.CodeOther}},
 }

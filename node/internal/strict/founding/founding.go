@@ -8,6 +8,7 @@
 //	founding.go  what a node knows, and its next step
 //	survey.go    the logs that a set of nodes knows
 //	quorum.go    the members that a founder must wait for
+//	former.go    the voters from before the first log
 package founding
 
 import "slices"
@@ -20,6 +21,7 @@ type Status struct {
 	Configs [][]Voter // the replica's current voters, then those after pending changes; empty if not known yet
 	Term    uint64    // the highest term that the node knows
 	Awaited []string  // the voters of the logs in Met that are on the node's member list
+	Former  []string  // the voters from before the first log that are not forgotten; it has the node itself only if that has kept its disk
 
 	Led      bool // the node's replica has a leader
 	Fit      bool // the node could found a log now; see View.IsFit
@@ -62,7 +64,6 @@ type View struct {
 	Attempt uint64   // the number of copies started so far, so that a retry picks another source
 
 	Eligible bool // this node cannot have missed the cluster's data, and reaches a majority of the voting members
-	Excused  bool // a majority has all decisions of older releases, so the first log need not wait for everyone
 }
 
 // Action is a kind of step.
@@ -91,7 +92,7 @@ type Step struct {
 func (v *View) Next() Step {
 	own := v.Self.Status
 	proposal := v.highestProposal()
-	if v.Self.canSeal() && proposal.Ballot.Compare(own.ballot()) > 0 {
+	if v.Self.canSeal() && proposal.Ballot.Compare(own.ballot()) > 0 && v.reachesFormer() {
 		return Step{Action: Seal, Log: proposal}
 	}
 	if own.Founding {

@@ -84,6 +84,10 @@ func returned(m *Member) {
 
 func sealed(l Log) func(*Member) { return func(m *Member) { m.Status.Accept(l) } }
 
+func former(names string) func(*Member) {
+	return func(m *Member) { m.Status.Former = strings.Split(names, "") }
+}
+
 func holds(l Log) func(*Member) { return func(m *Member) { m.Status.Log = l } }
 
 func at(term, index uint64, configs ...string) func(*Member) {
@@ -100,8 +104,9 @@ func TestNextStep(t *testing.T) {
 	fresh := func() *cluster { return abc().with("abc", wiped) }
 	two := func() *cluster { return abc().add("xyz", logOf(2, 9, "xyz")) }
 	second, third := logOf(1, 2, "abc"), logOf(1, 3, "abc")
-	ineligible, excused, later := fresh(), fresh().with("c", down), fresh()
-	ineligible.Eligible, excused.Excused = false, true
+	upgraded := func() *cluster { return fresh().with("abc", former("abc")) }
+	ineligible, later := fresh(), fresh()
+	ineligible.Eligible = false
 	later.Self.Status.Fit, later.Self = true, later.Members[1]
 	for _, tc := range []struct {
 		name string
@@ -110,10 +115,18 @@ func TestNextStep(t *testing.T) {
 	}{
 		{"a first start", fresh(), Propose},
 		{"a first start needs every voter", fresh().with("c", down), Rest},
-		{"or a majority with marks", excused, Propose},
 		{"only an eligible node founds", ineligible, Rest},
 		{"the first name founds", later, Rest},
 		{"a founder that a peer reaches is not replaced", fresh().with("b", func(m *Member) { m.Status.Attends = true }), Rest},
+
+		{"the former voters found a log", upgraded(), Propose},
+		{"one that has left is awaited", upgraded().leave("c"), Rest},
+		{"also by an empty founder", upgraded().with("a", wiped).leave("c"), Rest},
+		{"until it is forgotten", fresh().with("ab", former("ab")).forget("c"), Propose},
+		{"one without a vote must seal too", upgraded().with("c", voteless).propose("b"), Rest},
+		{"nobody seals while one is absent", upgraded().leave("c").with("b", sealed(second)).with("b", founding), Rest},
+		{"a replaced member that is none is not awaited", upgraded().add("d", Log{}).with("d", replaced).with("b", wiped), Propose},
+		{"unless a majority has lost their list", upgraded().add("d", Log{}).with("d", replaced).with("bc", wiped), Rest},
 
 		{"nobody seals while Raft can elect", abc().with("c", wiped), Rest},
 		{"nobody seals while there is a leader", abc().with("bc", wiped).with("a", led), Rest},
@@ -175,6 +188,14 @@ func TestTheFounderMergesAllStatesAndTheLatestReplicaOfEachCluster(t *testing.T)
 	}
 	if l := step.Log; !l.coversAll([]Log{c.Self.Status.Log, other}) || l.Base != 8 || !l.Used || len(l.Voters) != 5 {
 		t.Errorf("the new log is %+v", l)
+	}
+}
+
+func TestTheFounderCopiesFromAFormerVoterThatNeverVotesAgain(t *testing.T) {
+	nonVoter := func(m *Member) { m.Votes, m.NonVoter = false, true }
+	c := newCluster("abcd").with("abcd", wiped).with("b", former("bc")).with("cd", nonVoter)
+	if got := namesOf(c.propose("b").next().Sources); got != "bc" {
+		t.Errorf("it copies from %q", got)
 	}
 }
 

@@ -7,11 +7,10 @@ import "slices"
 // exists.
 func (s *survey) isQuorum() bool {
 	voting := without(s.view.Members, func(m Member) bool { return !m.Votes })
-	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) {
+	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) || len(s.missingFormer()) > 0 {
 		return false
 	}
-	knowsDecisions := len(s.latest) > 0 || s.view.Excused
-	return knowsDecisions && s.hasMajority(s.configs) || s.hasEveryone()
+	return len(s.latest) > 0 && s.hasMajority(s.configs) || s.hasEveryone()
 }
 
 // hasMajority reports whether more than half of each set of voters still has its data and a working
@@ -57,7 +56,7 @@ func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.status
 // it is also needed if a log lists it as a voter, or if a majority may have added it as one and
 // then lost the record of that.
 func (s *survey) needs(m Member) bool {
-	if m.Votes {
+	if m.Votes || s.view.mayBeFormer(m) {
 		return true
 	}
 	lostRecords := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Self != v && !s.statuses[v.Name].Left }
@@ -104,6 +103,7 @@ type Obstacles struct {
 	Met     bool     // two clusters have come into contact, and their logs are not merged yet
 	Missing []string // unreachable members
 	Leavers []string // absent voters that stopped together with voters that have returned
+	Former  []string // absent voters from before the first log
 	Failing []string // members that cannot write to their disks
 	Covered bool     // every majority of the voters includes an intact one, so the missing members have no decision that the others lack
 }
@@ -116,6 +116,7 @@ func (v *View) Obstacles() Obstacles {
 		return o
 	}
 	o.Missing, o.Leavers = s.missingMembers(), s.missingLeavers()
+	o.Former = s.missingFormer()
 	lacksHalf := func(voters []Voter) bool { return 2*count(voters, s.isIntact) < len(voters) }
 	o.Covered = len(s.latest) > 0 && !slices.ContainsFunc(s.configs, lacksHalf)
 	for _, m := range s.members {

@@ -36,7 +36,7 @@ func (g *Group) diskFailure() error {
 	if errors.Is(replicaErr, errCannotApply) {
 		replicaErr = nil
 	}
-	return cmp.Or(g.disk.err, replicaErr, g.data.Journal.Err(), g.upgrade.Failure())
+	return cmp.Or(g.disk.err, replicaErr, g.data.Journal.Err(), g.termFile.Failure())
 }
 
 // load replays the stored log and restores the saved state of the previous run.
@@ -44,7 +44,7 @@ func (g *Group) load(ctx context.Context) {
 	defer g.replayed.Store(true)
 	info := g.data.Store.Info()
 	var replayedTo uint64
-	if !g.upgrade.void.Load() {
+	if !g.IsLogVoid() {
 		replayedTo, _ = g.replay(ctx, info.Commit) // if this fails, the replica retries the remaining entries, and reports the error
 	}
 	saved, err := decodeSaved(info.Note)
@@ -52,7 +52,7 @@ func (g *Group) load(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running, g.replayedTo = true, replayedTo
-	if err != nil || g.upgrade.void.Load() {
+	if err != nil || g.IsLogVoid() {
 		g.forget()
 		g.disk.dirty = info.Log != 0 || info.Sealed
 		return

@@ -35,14 +35,15 @@ type establishment struct {
 	copiedAt    time.Time // when the last attempt to copy ended
 }
 
-// answerEstablished responds with 1 if this node is established, and with 0 if it is new.
+// answerEstablished responds with 1 if this node is established, and with 0 if it is new. The
+// former voters follow, so that a node that copies from this one waits for them too.
 func (g *Group) answerEstablished([]byte) ([]byte, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.establishment.checked {
 		return nil, errStarting
 	}
-	return codec.Writer{}.Flags(&g.establishment.established), nil
+	return append(codec.Writer{}.Flags(&g.establishment.established), g.termFile.Election()...), nil
 }
 
 // hasData reports whether this node has copied the state of a log, or is established and has read
@@ -142,7 +143,7 @@ func (g *Group) askMembers(ctx context.Context) (unanswered []string, source *go
 		}
 		switch {
 		case v.At.Sub(m.ProvenAt) > silence:
-		case answered && !isNew, !peerapi.Supports(m, peerapi.EstablishedSince, peerapi.AssumeNewer(g.cfg.Peers.VersionKnown)):
+		case answered && !isNew:
 			source = &m
 		case due && !e.asking[m.Writer]:
 			g.ask(ctx, m)
@@ -161,7 +162,10 @@ func (g *Group) ask(ctx context.Context, m gossip.Member) {
 		response, err := g.cfg.Peers.Call(ctx, m, peerapi.MethodEstablished, nil)
 		r := codec.NewReader(response)
 		r.Flags(&established)
-		return cmp.Or(err, r.Err())
+		if err := cmp.Or(err, r.Err()); err != nil {
+			return err
+		}
+		return g.termFile.Inherit(r.Rest())
 	}, func(err error) {
 		delete(e.asking, m.Writer)
 		if err == nil {

@@ -11,7 +11,7 @@
 //	disk.go         saving seals, and creating logs
 //	leave.go        a graceful stop
 //	establish.go    making sure that a new node has not missed the data
-//	upgrade.go      the election of older releases
+//	term.go         the file `term`, and void logs
 //	outage.go       why there is no leader
 //	health.go       which voters have the log and a working disk
 //	metrics.go      the metrics of the group
@@ -32,10 +32,10 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/founding"
-	"github.com/openclaw/edge/node/internal/strict/legacy"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
 	"github.com/openclaw/edge/node/internal/strict/stream"
+	"github.com/openclaw/edge/node/internal/strict/termfile"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/reserve"
@@ -55,9 +55,6 @@ type Machine interface {
 	// Receive is called with a message that a peer has passed to Send. It must not block, and may
 	// retain msg.
 	Receive(from uint64, msg []byte)
-	// Floor returns the lowest ID of a batch that this node has not finished. A coordinator of an
-	// older release waits for such batches before it stops.
-	Floor() uint64
 }
 
 // Config is what the group needs of the node.
@@ -71,8 +68,6 @@ type Config struct {
 	Unread   func(local bool) []string // returns the stores that have never been read; if local, only those in the data directory
 	Round    time.Duration             // how long a denial may be reused for further requests
 	Log      *slog.Logger
-
-	SnapshotIntact func() bool // reports whether this run has loaded the whole snapshot that the journal builds on
 }
 
 // Data is the state that the log changes.
@@ -92,6 +87,7 @@ type Group struct {
 	data      Data
 	machine   Machine
 	streams   *stream.Transport
+	termFile  *termfile.File
 	detours   detours
 	takeovers prometheus.Counter
 	syncs     prometheus.Histogram
@@ -124,8 +120,6 @@ type Group struct {
 	resumedAt     time.Time // when ticking started, or resumed after the process was paused
 	replayedTo    uint64    // the next replica skips the entries up to this index
 	establishment establishment
-	upgrade       upgrade
-	advice        legacy.Advice
 	outageBegan   time.Time // when this node last reached a leader, or needed none; zero if it does now
 }
 
@@ -136,7 +130,7 @@ func New(cfg Config, m Machine) *Group {
 		wake: make(chan struct{}, 1), applying: make(chan struct{}, 1), peers: map[uint64]*peer{},
 	}
 	g.streams = stream.New(stream.Config{Gossip: cfg.Peers, Receive: g.receive, Log: cfg.Log})
-	g.upgrade.Bridge = g.newBridge()
+	g.termFile = termfile.New(cfg.Node, cfg.Log)
 	g.detours.via = map[uint64]detour{}
 	g.route.Store(newCurrentRoute(Route{}))
 	return g
@@ -150,12 +144,12 @@ func (g *Group) Attach(d Data) {
 
 // Handlers returns the calls that the group answers.
 func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
-	handlers := g.upgrade.Handlers()
-	handlers[peerapi.MethodEstablished] = g.answerEstablished
-	handlers[peerapi.MethodLogStatus] = g.answerStatus
-	handlers[peerapi.MethodApplyAll] = g.answerApplyAll
-	handlers[peerapi.MethodForwardCopy] = g.answerForward
-	return handlers
+	return map[gossip.Method]gossip.Handler{
+		peerapi.MethodEstablished: g.answerEstablished,
+		peerapi.MethodLogStatus:   g.answerStatus,
+		peerapi.MethodApplyAll:    g.answerApplyAll,
+		peerapi.MethodForwardCopy: g.answerForward,
+	}
 }
 
 // Wake makes the group's loop run immediately, so that it notices changes of the limits and the
@@ -185,19 +179,16 @@ func (g *Group) Rejoin() {
 // Counts reports whether this node counts toward the majority: it is a voter and has caught up. If
 // a node reported ready before that, a rolling restart could stop the next node and leave no majority.
 func (g *Group) Counts() bool {
-	if g.route.Load().Way == Legacy { // this node gets no vote until more nodes are upgraded
-		return g.upgrade.settled.Load()
-	}
 	s := g.replicaStatus()
 	return s.Voter && (g.route.Load().appliesLog() || s.Slow && s.CaughtUp)
 }
 
 // CanGetVote reports whether Counts can be expected to become true, because this node reaches a
-// leader directly, or takes part in creating a new log or in a rolling upgrade.
+// leader directly, or takes part in creating a new log.
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.own.Led && g.own.route.Way != Relayed || g.own.Attends || g.isUpgrading() {
+	if g.own.Led && g.own.route.Way != Relayed || g.own.Attends || g.own.Fit {
 		return true
 	}
 	leader := g.peers[g.own.route.Leader]
@@ -212,7 +203,7 @@ func (g *Group) Needs(node string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.active || g.view.Needs(node) || g.upgrade.Needs(node)
+	return !g.active || g.view.Needs(node)
 }
 
 // Coordinator returns the name of the leader, or "" if this node reaches none.

@@ -47,7 +47,7 @@ func (g *Group) Health() map[string]Health {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	all := map[string]Health{}
-	hasLeader := g.own.route.isAvailable() && g.own.route.Way != Legacy && g.data.Limiter.HasStrict()
+	hasLeader := g.own.route.isAvailable() && g.data.Limiter.HasStrict()
 	voters := g.voters()
 	for _, m := range g.cfg.Peers.View().Members {
 		h := Health{Votes: hasLeader && founding.Lists(voters, m.Node)}

@@ -44,10 +44,6 @@ func (g *Group) beginStop() {
 // may the node leave the cluster, because the others may found a new log without it, and the nodes
 // that have left must not be able to form a second majority in the old log.
 func (g *Group) Retire() bool {
-	if !g.upgrade.MayLeave() {
-		g.cfg.Log.Info("stopping without leaving the cluster, because the nodes of an older release need this node's strict decisions")
-		return false
-	}
 	g.mu.Lock()
 	if !g.running { // the stored log has not been loaded, so this node may be a voter without knowing it
 		g.mu.Unlock()

@@ -45,7 +45,7 @@ func (g *Group) Describe(ch chan<- *prometheus.Desc) {
 func (g *Group) Collect(ch chan<- prometheus.Metric) {
 	g.mu.Lock()
 	route, voters := g.own.route, len(g.voters())
-	term := max(g.own.Term, g.advice.Term, route.Term.Number)
+	term := max(g.own.Term, g.termFile.Term(), route.Term.Number)
 	g.mu.Unlock()
 	g.takeovers.Collect(ch)
 	g.syncs.Collect(ch)

@@ -70,6 +70,9 @@ func (g *Group) explain(waitsFor *Outage) *Outage {
 	if g.active {
 		o = g.view.Obstacles()
 	}
+	if len(o.Former) > 0 {
+		return &Outage{Cause: fmt.Sprintf("it does not reach %s, which may have usage from before the upgrade", names(o.Former)), Absent: o.Former, forData: true}
+	}
 	if !o.Met && len(o.Leavers) == 0 && g.hears(func(s *status) bool { return s.Fit }) { // a peer is about to found a log
 		o = founding.Obstacles{}
 	}
@@ -161,10 +164,13 @@ func (g *Group) HasOnlyCopy(node string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.active || g.upgrade.Needs(node) {
+	if !g.active {
 		return true
 	}
 	o := g.view.Obstacles()
+	if slices.Contains(o.Former, node) {
+		return true
+	}
 	return slices.Contains(o.Leavers, node) || slices.Contains(o.Missing, node) && g.mayLackDecisions(o)
 }
 
@@ -197,7 +203,7 @@ func (g *Group) FirstLogWaitsFor() *Outage {
 
 // neverHadLog reports whether this node has its cluster's data, and knows of no election of a leader.
 func (g *Group) neverHadLog() bool {
-	return g.hasData() && !g.saved.Log.Exists() && max(g.own.Term, g.advice.Term) == 0
+	return g.hasData() && !g.saved.Log.Exists() && max(g.own.Term, g.termFile.Term()) == 0
 }
 
 // maxNames is the maximum number of nodes that a message lists.

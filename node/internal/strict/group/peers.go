@@ -94,7 +94,7 @@ func (g *Group) publish() {
 func (g *Group) sendStatuses(ctx context.Context) {
 	settled := g.isSettled()
 	for _, m := range g.cfg.Peers.View().Members {
-		if m.Node == g.cfg.Node || g.isOlder(m) {
+		if m.Node == g.cfg.Node {
 			continue
 		}
 		p := g.peerOf(m)

@@ -18,10 +18,11 @@ const (
 	Local              // this node is the leader, and has applied an entry of its term
 	Direct             // this node applies the log, and has a stream to the leader
 	Relayed            // the request goes through a peer whose Way is Local or Direct
-	Legacy             // the request goes to the coordinator of an older release
+
+	retiredWay // a status may carry it, and it is read as Wait
 )
 
-// Term identifies a Raft term of one log. Log is 0 for the term of a coordinator of an older release.
+// Term identifies a Raft term of one log.
 type Term struct{ Log, Number uint64 }
 
 // Route says where a request is sent. Leader and To identify nodes by their gossip writer IDs.
@@ -62,6 +63,9 @@ func (g *Group) setRoute(r Route) {
 	g.own.route = r
 	g.route.Store(newCurrentRoute(r))
 	before.end()
+	if r.isAvailable() && !before.isAvailable() {
+		g.Wake() // the next tick records the leader's term and voters
+	}
 	switch {
 	case r.Way == Local:
 		g.takeovers.Inc()
@@ -86,8 +90,6 @@ func (g *Group) findRoute() Route {
 		}
 	}
 	switch {
-	case g.advice.Coordinator != 0:
-		return g.legacyRoute()
 	case g.own.Attends:
 		return Route{Way: Wait}
 	case g.isBlocked(), g.lacksMajority():

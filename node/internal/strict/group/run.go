@@ -1,13 +1,11 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
@@ -50,7 +48,7 @@ func (g *Group) stop() {
 	g.setRoute(Route{Way: Fail})
 	g.mu.Unlock()
 	g.tasks.Wait()
-	g.upgrade.Wait()
+	g.termFile.Wait()
 }
 
 // tick runs one iteration of the loop, and returns the time until the next one.
@@ -61,20 +59,19 @@ func (g *Group) tick(ctx context.Context) time.Duration {
 	g.updatePeers()
 	g.updateSaved()
 	g.updateActive()
-	g.updateAdvice(ctx)
+	g.updateTermFile()
 	if g.active {
 		g.updateStatus()
 		g.takeStep(ctx)
 	}
 	g.superviseReplica(ctx)
 	g.save(ctx)
-	g.noteOutage(cmp.Or(waitsFor, g.upgradeObstacle()))
+	g.noteOutage(waitsFor)
 	if !g.active {
 		g.setRoute(Route{Way: Wait})
 		return idleEvery
 	}
 	g.setRoute(g.findRoute())
-	g.wakeForNewRole()
 	g.updateDetour()
 	g.updateSilent()
 	g.publish()
@@ -122,8 +119,9 @@ func (g *Group) updateStatus() {
 		g.showSaved()
 	}
 	own.Founding = len(own.Seals) > 0 && own.Seal().Ballot == g.proposed
+	own.Former = g.formerVoters()
 	g.updateView()
-	own.Term = max(own.Term, g.advice.Term)
+	own.Term = max(own.Term, g.termFile.Term())
 	for _, m := range g.view.Members {
 		if m.Status != nil {
 			own.Term = max(own.Term, m.Status.Term)
@@ -170,13 +168,9 @@ func (g *Group) updateView() {
 		Members:  v.Members[:0],
 		Eligible: a.Majority && g.hasData(),
 		Attempt:  v.Attempt,
-		Excused:  g.advice.Excused,
 	}
 	cluster := g.cfg.Peers.View()
 	for _, m := range cluster.Members {
-		if g.isOlder(m) {
-			continue
-		}
 		member := founding.Member{
 			Name: m.Node, Writer: m.Writer, NonVoter: m.NonVoter,
 			Votes: a.HasVote(m.Node) || g.establishment.awaitsSource(m.Node), Replaced: a.IsReplaced(m.Node),
@@ -194,9 +188,4 @@ func (g *Group) updateView() {
 			v.Left = append(v.Left, m.Node)
 		}
 	}
-}
-
-// isOlder reports whether a member is known to run a release without the log.
-func (g *Group) isOlder(m gossip.Member) bool {
-	return !peerapi.Supports(m, peerapi.RaftLogSince, peerapi.AssumeNewer(g.cfg.Peers.VersionKnown))
 }

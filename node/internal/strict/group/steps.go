@@ -42,7 +42,7 @@ func (g *Group) takeStep(ctx context.Context) {
 	}
 	switch step.Action {
 	case founding.Propose:
-		if !g.advice.Hold {
+		if g.data.Limiter.HasStrict() {
 			g.proposed = step.Log.Ballot
 			g.seal(step.Log)
 		}
@@ -175,7 +175,7 @@ func (g *Group) applyAll(ctx context.Context, b founding.Ballot) error {
 func (g *Group) join(step founding.Step) {
 	l := step.Log
 	if step.Action == founding.Merge {
-		l.Used = l.Used || g.advice.Term > 0 && len(step.Latest) == 0 // a coordinator of an older release may have decided requests
+		l.Used = l.Used || l.Base > 0 && len(step.Latest) == 0 // a term without a log may have decided requests too
 		g.cfg.Log.Info("founding a log for strict limits", "voters", len(l.Voters), "earlier_logs", len(step.Latest))
 	}
 	voters := g.saved.Join(l, raftlog.NewID())

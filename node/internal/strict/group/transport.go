@@ -84,7 +84,7 @@ func (g *Group) Send(to uint64, msg []byte) {
 
 func (g *Group) sendToReplica(node string, msg []byte) {
 	m, ok := g.memberNamed(node)
-	if !ok || m.NonVoter || g.isOlder(m) {
+	if !ok || m.NonVoter {
 		return
 	}
 	if relay, ok := g.detours.find(m.Writer); ok {

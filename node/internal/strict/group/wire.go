@@ -17,7 +17,7 @@ import (
 // at its end.
 //
 //	message  from, serial, knows, clock, flags, status or nothing
-//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …], [awaited: name …]
+//	status   saved, last term, last index, [[voter …] …], term, flags, way, log ID, term of the route, leader, [writer, fault …], [awaited: name …], [former: name …]
 //	saved    voter, log, [seal: log …], [met: log …], flags
 //	log      ballot, [origin …], [voter …], base, flags
 //	ballot   number, writer
@@ -72,14 +72,18 @@ func (s *status) encode() []byte {
 	w := make(codec.Writer, 0, 256).Bytes(encodeSaved(&s.Saved)).Uint(s.Last.Term, s.Last.Index)
 	w = appendList(w, s.Configs, appendVoters).Uint(s.Term).Flags(s.flags()...)
 	w = w.Uint(uint64(s.route.Way), s.route.Term.Log, s.route.Term.Number, s.route.Leader)
-	if len(s.broken) == 0 && len(s.Awaited) == 0 {
+	if len(s.broken)+len(s.Awaited)+len(s.Former) == 0 {
 		return w
 	}
 	w = appendList(w, s.broken, func(w codec.Writer, b brokenStream) codec.Writer { return w.Uint(b.to, uint64(b.fault)) })
-	if len(s.Awaited) == 0 {
+	if len(s.Awaited)+len(s.Former) == 0 {
 		return w
 	}
-	return appendList(w, s.Awaited, codec.Writer.String)
+	w = appendList(w, s.Awaited, codec.Writer.String)
+	if len(s.Former) == 0 {
+		return w
+	}
+	return appendList(w, s.Former, codec.Writer.String)
 }
 
 func decodeStatus(b []byte) (*status, error) {
@@ -90,17 +94,25 @@ func decodeStatus(b []byte) (*status, error) {
 	s.Configs = readList(r, readVoters)
 	s.Term = r.UpTo(math.MaxInt64)
 	r.Flags(s.flags()...)
-	s.route = Route{Way: Way(r.UpTo(uint64(Legacy))), Term: Term{Log: r.Uint(), Number: r.Uint()}, Leader: r.Uint()}
+	s.route = Route{Way: Way(r.UpTo(uint64(retiredWay))), Term: Term{Log: r.Uint(), Number: r.Uint()}, Leader: r.Uint()}
+	if s.route.Way == retiredWay {
+		s.route = Route{Way: Wait}
+	}
 	if len(r.Rest()) > 0 {
 		s.broken = readList(r, func(r *codec.Reader) brokenStream {
 			return brokenStream{to: r.Uint(), fault: stream.Fault(r.UpTo(math.MaxUint8))}
 		})
 	}
 	if len(r.Rest()) > 0 {
-		s.Awaited = readList(r, func(r *codec.Reader) string { return string(r.Bytes()) })
+		s.Awaited = readList(r, readName)
+	}
+	if len(r.Rest()) > 0 {
+		s.Former = readList(r, readName)
 	}
 	return s, cmp.Or(err, r.Err())
 }
+
+func readName(r *codec.Reader) string { return string(r.Bytes()) }
 
 func encodeSaved(s *founding.Saved) []byte {
 	w := appendVoter(make(codec.Writer, 0, 128), s.Self)

@@ -52,6 +52,26 @@ func TestAwaitedVotersFollowTheFieldsOfEarlierReleases(t *testing.T) {
 	}
 }
 
+func TestFormerVotersFollowTheAwaitedOnes(t *testing.T) {
+	s := exampleStatus()
+	want := hex.EncodeToString(s.encode()) + "0000" + "010161"
+	s.Former = []string{"a"}
+	if got := hex.EncodeToString(s.encode()); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if got, err := decodeStatus(s.encode()); err != nil || !reflect.DeepEqual(got, s) {
+		t.Errorf("decoded %+v (%v)", got, err)
+	}
+}
+
+func TestTheRetiredWayIsNoRoute(t *testing.T) {
+	s := exampleStatus()
+	s.route.Way = 5
+	if got, err := decodeStatus(s.encode()); err != nil || got.route != (Route{Way: Wait}) {
+		t.Errorf("decoded %+v (%v)", got, err)
+	}
+}
+
 func FuzzDecodeMessage(f *testing.F) {
 	f.Add((&message{from: 1, status: exampleStatus().encode()}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -36,8 +36,7 @@ func (r *Replica) noteSync(d time.Duration) {
 
 // race compares a leader's disk with those of the other voters. After a slow sync, the leader sends
 // the entries, and waits for a fraction of the time that it took itself. Voters that confirm them
-// by then are faster, even with the round trip. They need not report their speed, so this also
-// works with nodes of older releases.
+// by then are faster, even with the round trip. So they need not report their speed.
 type race struct {
 	index uint64 // the last entry of the slow sync; 0: there is no race
 	ends  int    // the tick at which the time is up

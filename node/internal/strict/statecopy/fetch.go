@@ -25,16 +25,7 @@ func (a *attempt) request(ctx context.Context, method gossip.Method, request []b
 	return a.Call(ctx, a.from, method, request)
 }
 
-// compares reports whether the peer can compare checksums and send only the differences. A peer of
-// unknown version is assumed to be able to, because treating it as old would silently omit its top-ups.
-func (a *attempt) compares() bool {
-	return peerapi.Supports(a.from, peerapi.DifferencesSince, peerapi.IgnoreZero)
-}
-
 func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
-	if !a.compares() { // such an old node expires reservation records by the wall clock, and sends no expiry time
-		return overview{horizon: uint64(a.Limiter.Now().Unix())}, nil
-	}
 	response, err := a.request(ctx, peerapi.MethodCopySummary, nil)
 	if err != nil {
 		return overview{}, err
@@ -42,14 +33,12 @@ func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
 	return decodeOverview(response)
 }
 
-func (a *attempt) fetch(ctx context.Context, o overview) (err error) {
-	if a.compares() {
-		err = a.fetchDifferences(ctx, o.summary)
-	}
-	if !a.compares() || errors.Is(err, errSameName) {
+func (a *attempt) fetch(ctx context.Context, o overview) error {
+	err := a.fetchDifferences(ctx, o.summary)
+	if errors.Is(err, errSameName) {
 		err = a.fetchAll(ctx)
 	}
-	if err == nil && o.hasLog {
+	if err == nil {
 		err = a.fetchTopUps(ctx)
 	}
 	if err != nil || !a.journals {
@@ -124,9 +113,6 @@ func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations 
 			next.size = min(2*next.size, pageSize)
 		}
 		page, err := decodeDifferences(response)
-		if err == nil && !page.pending.isEmpty() {
-			err = a.keep(ctx, page.pending)
-		}
 		if err == nil {
 			err = a.keep(ctx, state{buckets: page.state.buckets})
 		}
@@ -143,9 +129,9 @@ func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations 
 	}
 }
 
-// fetchAll copies all state without comparing checksums, which also works with a node older than
-// peerapi.DifferencesSince. It fetches the buckets before the reservations, so that for every
-// refund in a copied bucket, the reservation that records the refund is copied too.
+// fetchAll copies all state without comparing checksums, so it also works if too many keys share a
+// hash. It fetches the buckets before the reservations, so that for every refund in a copied
+// bucket, the reservation that records the refund is copied too.
 func (a *attempt) fetchAll(ctx context.Context) error {
 	g, parts := errgroup.WithContext(ctx)
 	for part := range uint64(copyParts) {

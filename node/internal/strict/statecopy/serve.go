@@ -20,7 +20,7 @@ func (c *Copier) whenLoaded(handler gossip.Handler) gossip.Handler {
 
 func (c *Copier) answerSummary([]byte) ([]byte, error) {
 	clock := steady.Of(c.Refill).Proven()
-	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), hasLog: true, clock: clock}
+	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), clock: clock}
 	return o.encode(), nil
 }
 

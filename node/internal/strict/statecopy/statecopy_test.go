@@ -73,7 +73,7 @@ func (s *testNode) afterPowerFailure() *testNode {
 
 // copyOver copies the state of from, checks that both nodes then have the same state, and returns
 // the number of bytes transferred. Responses larger than most bytes are lost.
-func (s *testNode) copyOver(from *testNode, version, most int) int64 {
+func (s *testNode) copyOver(from *testNode, most int) int64 {
 	s.t.Helper()
 	var sent atomic.Int64
 	s.Call = func(ctx context.Context, _ gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
@@ -85,7 +85,7 @@ func (s *testNode) copyOver(from *testNode, version, most int) int64 {
 		}
 		return response, err
 	}
-	must(s.t, s.Copy(s.t.Context(), gossip.Member{Version: version}))
+	must(s.t, s.Copy(s.t.Context(), gossip.Member{}))
 	if got, want := s.index(0).summary, from.index(0).summary; got != want {
 		s.t.Errorf("the copy has %v, want %v", got, want)
 	}
@@ -111,13 +111,13 @@ func withReservations(t *testing.T, keys int) *testNode {
 func TestACopySendsOnlyDifferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := withReservations(t, 5000), withReservations(t, 0)
-		whole := to.copyOver(from, peerapi.DifferencesSince-1, gossip.MaxCall)
-		if sent := to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall); sent > 120 {
+		whole := to.copyOver(from, gossip.MaxCall)
+		if sent := to.copyOver(from, gossip.MaxCall); sent > 120 {
 			t.Errorf("%d bytes for equal states", sent)
 		}
 		from.Limiter.DrawHere(from.asks(1))
 		from.Limiter.GiveBackHere(limiter.OpReset, from.asks(2))
-		if sent := to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall); sent > whole/50 {
+		if sent := to.copyOver(from, gossip.MaxCall); sent > whole/50 {
 			t.Errorf("%d of %d bytes for two changes", sent, whole)
 		}
 		for key, want := range []crdt.Milli{1, 2, 0} {
@@ -128,9 +128,25 @@ func TestACopySendsOnlyDifferences(t *testing.T) {
 	})
 }
 
+func TestACopyFetchesEverythingIfAPageCannotAdvance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := withReservations(t, 50), withReservations(t, 0)
+		to.Call = func(_ context.Context, _ gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
+			if method == peerapi.MethodCopyDifferences {
+				return (&differences{cursor: 1}).encode(), nil
+			}
+			return from.Handlers()[method](request)
+		}
+		must(t, to.Copy(t.Context(), gossip.Member{}))
+		if to.index(0).summary != from.index(0).summary {
+			t.Error("buckets or records are missing")
+		}
+	})
+}
+
 func TestACopyUsesSmallerPagesOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		withReservations(t, 0).copyOver(withReservations(t, 8000), peerapi.DifferencesSince, minPageSize+64)
+		withReservations(t, 0).copyOver(withReservations(t, 8000), minPageSize+64)
 	})
 }
 
@@ -153,7 +169,7 @@ func TestACopyIsCompleteAndSynced(t *testing.T) {
 				_, err := to.records().Merge(buckets, records)
 				must(t, err)
 			}
-			to.copyOver(from, peerapi.DifferencesSince, gossip.MaxCall)
+			to.copyOver(from, gossip.MaxCall)
 
 			next := to.afterPowerFailure()
 			next.RaiseClocks(to.Clocks())
@@ -214,7 +230,7 @@ func TestACopyThatKeepsFailingBacksOff(t *testing.T) {
 		}
 		copies := 0
 		for began := time.Now(); time.Since(began) < time.Minute; copies++ {
-			to.Copy(t.Context(), gossip.Member{Version: peerapi.DifferencesSince})
+			to.Copy(t.Context(), gossip.Member{})
 			time.Sleep(minCopyPause)
 		}
 		if copies < 10 || copies > 30 {

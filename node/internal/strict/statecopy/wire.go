@@ -13,8 +13,6 @@ import (
 // state is a batch of buckets and a batch of records.
 type state struct{ buckets, reservations []byte }
 
-func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
-
 func (st state) appendTo(w codec.Writer) codec.Writer {
 	return w.Bytes(st.buckets).Bytes(st.reservations)
 }
@@ -40,7 +38,6 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 type overview struct {
 	summary summary
 	horizon uint64 // see node/reserve/horizon.go
-	hasLog  bool   // the sender's release appends its strict clock, and serves top-ups
 	clock   crdt.Instant
 }
 
@@ -49,11 +46,7 @@ func (o *overview) encode() []byte {
 	for _, part := range o.summary {
 		w = w.Uint(part.count, part.sum)
 	}
-	w = w.Uint(o.horizon)
-	if o.hasLog {
-		w = w.Int(int64(o.clock))
-	}
-	return w
+	return w.Uint(o.horizon).Int(int64(o.clock))
 }
 
 func decodeOverview(b []byte) (o overview, err error) {
@@ -62,9 +55,7 @@ func decodeOverview(b []byte) (o overview, err error) {
 		o.summary[i].count, o.summary[i].sum = r.Uint(), r.Uint()
 	}
 	o.horizon = r.Uint()
-	if len(r.Rest()) > 0 {
-		o.hasLog, o.clock = true, crdt.Instant(r.Int())
-	}
+	o.clock = crdt.Instant(r.Int())
 	return o, r.Err()
 }
 
@@ -87,20 +78,20 @@ func decodeComparison(b []byte) (comparison, error) {
 	return c, r.Err()
 }
 
-// differences is the response to a comparison.
+// differences is the response to a comparison. It ends with a retired field, an empty state, which
+// 270fc67 requires.
 type differences struct {
-	cursor  uint64 // for the next request; 0: there is no more
-	state   state
-	pending state // unconfirmed state, sent only by releases without a log; it is merged first
+	cursor uint64 // for the next request; 0: there is no more
+	state  state
 }
 
 func (d *differences) encode() []byte {
-	return d.pending.appendTo(d.state.appendTo(codec.Writer{}.Uint(d.cursor)))
+	return state{}.appendTo(d.state.appendTo(codec.Writer{}.Uint(d.cursor)))
 }
 
 func decodeDifferences(b []byte) (differences, error) {
 	r := codec.NewReader(b)
-	d := differences{r.Uint(), readState(r), readState(r)}
+	d := differences{r.Uint(), readState(r)}
 	return d, r.Err()
 }
 

@@ -36,13 +36,12 @@ var (
 	aSummary = summary{0: {2, 9}, 7: {1, 300}}
 )
 
-// Releases without a log also use the first four formats, so those must not change.
+// The previous release uses these formats too, so they must not change.
 var formats = []wireFormat{
 	format("03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
-	format("0209000000000000000000000000"+"01ac02"+"05", overview{summary: aSummary, horizon: 5}, (*overview).encode, decodeOverview),
 	format("03f4034010"+"0000000000000001"+"0000000000000102", comparison{3, 500, 64, []uint64{1, 258}}, (*comparison).encode, decodeComparison),
-	format("f40301620272730162027273", differences{500, aState, aState}, (*differences).encode, decodeDifferences),
-	format("0209000000000000000000000000"+"01ac02"+"0506", overview{aSummary, 5, true, 3}, (*overview).encode, decodeOverview),
+	format("f40301620272730000", differences{500, aState}, (*differences).encode, decodeDifferences),
+	format("0209000000000000000000000000"+"01ac02"+"0506", overview{aSummary, 5, 3}, (*overview).encode, decodeOverview),
 	format("f4030174", topUpPage{500, []byte("t")}, (*topUpPage).encode, decodeTopUpPage),
 }
 

@@ -1,4 +1,4 @@
-package legacy
+package termfile
 
 import (
 	"bytes"
@@ -18,9 +18,9 @@ const (
 
 var errSaveHung = errors.New("the disk does not respond")
 
-// termFile writes the file `term` on a separate goroutine, so that a hung disk blocks only the
+// writer writes the file `term` on a separate goroutine, so that a hung disk blocks only the
 // callers of wait.
-type termFile struct {
+type writer struct {
 	path string // "": there is no data directory, and every value counts as saved
 	log  *slog.Logger
 
@@ -34,56 +34,56 @@ type termFile struct {
 
 // set starts writing s in the background, unless the file already has that content. Call it
 // regularly, because it also retries a failed write.
-func (f *termFile) set(s []byte) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.wanted = s
-	if f.path == "" {
-		f.saved = s
+func (w *writer) set(s []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wanted = s
+	if w.path == "" {
+		w.saved = s
 	}
-	f.startWrite()
+	w.startWrite()
 }
 
 // startWrite starts the next write, if one is due. Caller holds mu.
-func (f *termFile) startWrite() {
-	due := !bytes.Equal(f.saved, f.wanted)
-	if f.err != nil {
-		due = time.Since(f.began) >= saveRetryAfter
+func (w *writer) startWrite() {
+	due := !bytes.Equal(w.saved, w.wanted)
+	if w.err != nil {
+		due = time.Since(w.began) >= saveRetryAfter
 	}
-	if f.writing != nil || !due {
+	if w.writing != nil || !due {
 		return
 	}
-	f.writing, f.began = make(chan struct{}), time.Now()
-	go f.write(f.wanted, f.err != nil)
+	w.writing, w.began = make(chan struct{}), time.Now()
+	go w.write(w.wanted, w.err != nil)
 }
 
-func (f *termFile) write(s []byte, failed bool) {
-	err := datafile.WriteSynced(f.path, s, 0o600)
+func (w *writer) write(s []byte, failed bool) {
+	err := datafile.WriteSynced(w.path, s, 0o600)
 	switch {
 	case err != nil && !failed:
-		f.log.Error("cannot save the term of strict limits, so this node does not vote on them; repair the disk", "err", err)
+		w.log.Error("cannot save the term of strict limits, so this node does not vote on them; repair the disk", "err", err)
 	case err == nil && failed:
-		f.log.Info("the term of strict limits can be saved again")
+		w.log.Info("the term of strict limits can be saved again")
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.err = err
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.err = err
 	if err == nil {
-		f.saved = s
+		w.saved = s
 	}
-	close(f.writing)
-	f.writing = nil
-	f.startWrite()
+	close(w.writing)
+	w.writing = nil
+	w.startWrite()
 }
 
 // wait returns nil once the newest value is on the disk. It gives up after saveHungAfter.
-func (f *termFile) wait() error {
+func (w *writer) wait() error {
 	ctx, cancel := context.WithTimeout(context.Background(), saveHungAfter)
 	defer cancel()
 	for {
-		f.mu.Lock()
-		writing, err := f.writing, f.err
-		f.mu.Unlock()
+		w.mu.Lock()
+		writing, err := w.writing, w.err
+		w.mu.Unlock()
 		if writing == nil {
 			return err
 		}
@@ -96,11 +96,11 @@ func (f *termFile) wait() error {
 }
 
 // failure returns why the file cannot be written, or nil.
-func (f *termFile) failure() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.writing != nil && time.Since(f.began) > saveHungAfter {
+func (w *writer) failure() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.writing != nil && time.Since(w.began) > saveHungAfter {
 		return errSaveHung
 	}
-	return f.err
+	return w.err
 }
