@@ -42,8 +42,7 @@ type Committer struct {
 	cfg     Config
 	opened  atomic.Bool
 	intact  atomic.Bool
-	stuck   atomic.Pointer[error] // the error from a failed removeMark, which Err reports from then on
-	loading sync.Mutex            // guards cfg.Kinds
+	loading sync.Mutex // guards cfg.Kinds
 }
 
 // New returns a Committer. If it has a journal, Open has to be called before the first write.
@@ -70,7 +69,6 @@ func (c *Committer) Open() {
 			"unless a peer or a store has the rest, strict limits can allow those takes again, and you have to repeat the top-ups, plan changes and erasures since the last snapshot", "file", file)
 		c.cfg.Dropped.Record(dropped.JournalInvalid)
 	}
-	c.removeMark(c.cfg.Journal.dir)
 	c.intact.Store(!unusable && len(incomplete) == 0)
 	c.opened.Store(true)
 	if count > 0 {
@@ -94,8 +92,6 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v, a := c.cfg.View(), c.cfg.Refill.State.Load()
 	for _, m := range v.Members {
-		// Peers whose release does not support this call need no special case, because a call to
-		// them fails immediately.
 		isHeard := v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease && !a.HasEnded(m.Node)
 		if m.Node != v.Self && (isHeard || a.HasLinkTo(m.Node)) {
 			sending.Go(func() {
@@ -151,12 +147,8 @@ func (c *Committer) Sync(ctx context.Context) error {
 	return c.cfg.Journal.startSync().Wait(ctx)
 }
 
-// Err returns why the journal is failing. On a node without a journal it returns nil, unless Bypass
-// could not delete markFile.
+// Err returns why the journal is failing. On a node without a journal it returns nil.
 func (c *Committer) Err() error {
-	if err := c.stuck.Load(); err != nil {
-		return *err
-	}
 	if !c.opened.Load() {
 		return nil
 	}

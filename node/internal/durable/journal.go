@@ -22,6 +22,9 @@ const (
 	maxJournal   = 512 << 20 // journal size in bytes above which appends fail; reached only if snapshots keep failing
 )
 
+// retiredMark is the name of a file that d343fc4 wrote into the journal's directory.
+const retiredMark = "mark"
+
 var (
 	errClosed = errors.New("the journal is not open")
 	errFull   = errors.New("the journal is full, because no snapshot could be saved in the data directory")
@@ -38,8 +41,7 @@ type Journal struct {
 	log   *slog.Logger
 	large chan struct{}
 
-	manifest  manifest
-	inherited mark // the content of markFile, as the open method found it
+	manifest manifest
 
 	syncFile func(*os.File) error // tests replace these two
 	syncDir  func(string) error
@@ -132,7 +134,7 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 		}
 	}
 	j.first = j.current
-	j.inherited = j.readMark(intact)
+	_ = os.Remove(filepath.Join(j.dir, retiredMark)) // nothing reads it, so a failure is harmless
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = closed

@@ -17,8 +17,7 @@ const ManifestSuffix = ".manifest"
 
 // manifest is a file that records the synced size of each journal file. It lets the next run
 // distinguish lost data from a write that a crash interrupted. It is kept outside the journal's
-// directory, which may be lost as a whole. It is encoded like the type mark, with fileMagic in the
-// field note.
+// directory, which may be lost as a whole.
 type manifest struct {
 	path string
 
@@ -32,8 +31,8 @@ func (m *manifest) load() map[uint64]int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b, _ := datafile.Read(m.path, maxEntry)
-	if saved, ok := decodeMark(b); ok && string(saved.note) == fileMagic {
-		m.sizes = saved.synced
+	if sizes, ok := decodeManifest(b); ok {
+		m.sizes = sizes
 	}
 	return maps.Clone(m.sizes)
 }
@@ -77,7 +76,7 @@ func (m *manifest) save(durably bool) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write((&mark{note: []byte(fileMagic), synced: m.sizes}).encode()); err == nil && durably {
+	if _, err = f.Write(encodeManifest(m.sizes)); err == nil && durably {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

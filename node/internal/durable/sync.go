@@ -29,7 +29,7 @@ func (j *Journal) syncFiles() (err error) {
 	var spare uint64
 	if u.dropped {
 		spare = numbered.Unused(j.dir, j.current+1)
-		j.current = spare + 1 // the failed sync may have left a gap in the current file, past which older releases do not read
+		j.current = spare + 1 // the failed sync may have left a gap in the current file
 	}
 	j.files.Unlock()
 

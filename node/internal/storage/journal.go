@@ -63,14 +63,6 @@ func (s *state) checkpoint() (saved func()) {
 // CheckpointFailed reports whether the log may still expect the values of an earlier snapshot.
 func (s *state) CheckpointFailed() bool { return s.checkpointFailed }
 
-// checkSnapshot sets s.intact if the node has found, at startup, the whole snapshot that the
-// journal depends on. The journal's older entries were discarded when that snapshot was saved.
-func (s *Service) checkSnapshot() {
-	_, needed := s.cfg.Committer.Mark()
-	found, ok := s.snapshots.LocalValues(needed.Writer)
-	s.intact.Store(ok && found >= needed.Values)
-}
-
 // loadLog reads the log of strict limits after the restore. The log counts as lost unless the
 // journal and the snapshot that it builds on are complete.
 func (s *Service) loadLog() {
@@ -92,6 +84,3 @@ func (s *Service) loadLog() {
 			"unless another voter has the rest, strict limits can allow those takes again", "part", "persist", "err", err)
 	}
 }
-
-// SnapshotIntact reports whether the restore has found the whole snapshot that the journal depends on.
-func (s *Service) SnapshotIntact() bool { return s.intact.Load() }

@@ -25,7 +25,6 @@ func (s *Service) restore(ctx context.Context) {
 	defer cancel()
 	defer context.AfterFunc(s.awaitsShared, cancel)()
 	_, _ = s.snapshots.Load(ctx, shared, func() bool { return !s.cfg.HasData() }) // it logs what it could not read, and the Manager's Run retries that
-	s.checkSnapshot()
 	s.state.records.EndRestore()
 	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
 		s.loadLog()

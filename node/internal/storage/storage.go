@@ -96,7 +96,6 @@ type Service struct {
 	isMarked  atomic.Bool   // incompleteFile exists
 	former    atomic.Uint32 // lifecycle.Stored.Former
 	hasBackup atomic.Bool   // see NoteBackup
-	intact    atomic.Bool   // see checkSnapshot
 	begun     chan struct{} // closed by Begin
 
 	successor    atomic.Uint64 // the writer of the voter that saves the changes of this stopping node; 0: none
