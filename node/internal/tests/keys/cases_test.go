@@ -218,7 +218,7 @@ func (f *fixture) omitted(call, key string) bool {
 
 // inPath returns the key of the bucket that a URL path names.
 func (f *fixture) inPath(key string) string {
-	if len(f.names) == 0 {
+	if len(f.limit.Keys) == 0 {
 		return "global"
 	}
 	return api.InPath(f.places, key)
