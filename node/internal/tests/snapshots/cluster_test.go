@@ -32,8 +32,6 @@ type host struct {
 	disk    *memory
 	process *process // nil while no node runs
 	floor   totals   // what disk must restore
-
-	mustReload bool // the node has refused its config file
 }
 
 // cluster is the nodes and stores of one history.
@@ -138,18 +136,6 @@ func (c *cluster) start(h *host) {
 	c.startedAt = time.Now()
 }
 
-// reload makes a node apply its config file. A node refuses the first sliding window until it knows
-// that every member can read it, which it may not know while one is down or cut off. Then heal
-// reloads again, as the error tells an operator to.
-func (c *cluster) reload(h *host) {
-	wasWhole := c.isWhole()
-	err := h.Replace(h.Config.Limits, h.Config.LimitsVersion)
-	h.mustReload = err != nil
-	if err != nil && (wasWhole || !strings.Contains(err.Error(), "(version unknown)")) {
-		c.t.Fatal(err)
-	}
-}
-
 // expectNoReportedLoss fails if a node has taken the effect of a crash or of a stale read for lost
 // values.
 func (c *cluster) expectNoReportedLoss() {
@@ -218,11 +204,6 @@ func (c *cluster) heal() {
 	for began := time.Now(); !c.isWhole(); time.Sleep(round) {
 		if time.Since(began) > 2*time.Minute {
 			c.t.Fatal("the cluster did not recover")
-		}
-	}
-	for _, h := range c.hosts {
-		if h.mustReload {
-			c.reload(h)
 		}
 	}
 	time.Sleep(6 * round)

@@ -113,8 +113,11 @@ func (s *history) edit() {
 	s.logf(s.hosts[0], "* edit %+v", next)
 	for _, h := range s.hosts {
 		h.Config = fixture.WithFile(s.t, h.Config, harness.AccountsFile(s.version, next.file()))
-		if h.process != nil {
-			s.reload(h)
+		if h.process == nil {
+			continue
+		}
+		if err := h.Replace(h.Config.Limits, h.Config.LimitsVersion); err != nil {
+			s.t.Fatal(err)
 		}
 	}
 }
