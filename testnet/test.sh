@@ -3,7 +3,7 @@
 #
 #   bash testnet/test.sh check   formatting, linters, and the tests of lists, links, layers and generated files
 #   bash testnet/test.sh         check, go test ./..., the tests with real parts, and the race detector
-#   bash testnet/test.sh full    also the long stories, all seeds, all releases, the packages and Kubernetes
+#   bash testnet/test.sh full    also the long stories, all seeds, older releases, the packages and Kubernetes
 #   bash testnet/test.sh STAGE   one stage of full
 #
 #   bash testnet/test.sh explore [MINUTES [PATTERN]]   the randomized tests on new seeds; it needs only Go

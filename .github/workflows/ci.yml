@@ -54,7 +54,7 @@ jobs:
             ~/.cache/go-build
             ~/.cache/openclaw-edge/lint
             ~/.cache/openclaw-edge/releases
-          key: ${{ steps.go.outputs.version }}-${{ matrix.stage }}-${{ hashFiles('go.sum', 'cmd/caddy/go.sum', 'testnet/*/go.sum', 'testnet/release/nodes_test.go') }}
+          key: ${{ steps.go.outputs.version }}-${{ matrix.stage }}-${{ hashFiles('go.sum', 'cmd/caddy/go.sum', 'testnet/*/go.sum', 'testnet/internal/released/released.go') }}
           restore-keys: ${{ steps.go.outputs.version }}-${{ matrix.stage }}-
       - name: Test
         env:

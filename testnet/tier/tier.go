@@ -2,7 +2,7 @@
 //
 //	unit          go test ./...               needs only Go
 //	integration   bash testnet/test.sh        real processes and other programs
-//	full          bash testnet/test.sh full   long stories, all seeds and all releases
+//	full          bash testnet/test.sh full   long stories, all seeds and older releases
 //
 // OPENCLAW_TIER names the tier. Without it, the tier is unit, except that it is full with
 // OPENCLAW_LONG, for tests that are selected with -run or -bench, and for the tests of other modules.
