@@ -76,7 +76,7 @@ var labelValues = map[string]string{
 	"gossip_bytes_total direction":            "`sent`; `received`",
 	"strict_stream_bytes_total direction":     "`sent`; `received`",
 	"gossip_frames_dropped_total reason": "Normal in small numbers: `backlog`, `later`, `receipt`, `send`, `stale_writer`, `unknown`. " +
-		"Explained in the [runbook](../../../../alerts/RUNBOOK.md#openclawgossipframesdropped): `cluster`, `garbage`, `impossible`, `key`, `label`, `no_memory`, `outbox`, `oversize`, `queue`, `refused`, `roster`, `streams`",
+		"Explained in the [runbook](../../../../alerts/RUNBOOK.md#openclawgossipframesdropped): `cluster`, `garbage`, `impossible`, `key`, `label`, `no_memory`, `old_release`, `outbox`, `oversize`, `queue`, `refused`, `roster`, `streams`",
 	"store_operations_total store": "`kv` (Cloudflare KV, or the `local` backend); `redis`; `disk` (the local copy that a node keeps in addition to KV or Redis)",
 	"store_operations_total op":    "`put`; `get`; `list`; `delete`",
 	"store_operations_total result": "`ok`; `partial` (some keys failed); `failed`; `unknown` (no response); `throttled`; `denied` (wrong credentials or permissions); " +

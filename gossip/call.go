@@ -21,8 +21,6 @@ type Method uint8
 type Handler func(request []byte) (response []byte, err error)
 
 const (
-	// CallsSince is the first Version whose nodes answer calls.
-	CallsSince = 3
 	// MaxCall is the maximum size of a request or response, in bytes.
 	MaxCall = 1 << 20
 
@@ -49,8 +47,7 @@ type calls struct {
 type callID struct{ writer, id uint64 }
 
 // Call sends a request to another member, and waits for the response until ctx ends. Lost packets
-// are resent. If the member has announced a version below CallsSince, nothing is sent and the call
-// fails at once. If its version is not known yet, Call waits up to two seconds for the announcement.
+// are resent.
 func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []byte) ([]byte, error) {
 	r := g.runner.Load()
 	switch {
@@ -58,8 +55,8 @@ func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []b
 		return nil, errNotRunning
 	case len(request) > MaxCall:
 		return nil, fmt.Errorf("gossip: a request of %d bytes exceeds the limit of %d", len(request), MaxCall)
-	case r.awaitVersion(ctx, to) < CallsSince:
-		return nil, fmt.Errorf("gossip: %s has not announced a version that supports remote calls", to.Node)
+	case to.IsTooOld:
+		return nil, fmt.Errorf("gossip: %s runs a release before %s", to.Node, minRelease)
 	}
 	id, response := r.calls.begin(to.Writer)
 	defer r.calls.end(id)
@@ -178,6 +175,10 @@ func (r *runner) receiveRequest(m callMessage) {
 	from := slices.IndexFunc(members, func(p Member) bool { return p.Writer == m.from })
 	if from < 0 {
 		r.g.counts.drop(protocol.DropUnknown)
+		return
+	}
+	if members[from].IsTooOld {
+		r.g.counts.drop(protocol.DropTooOld)
 		return
 	}
 	c, id := &r.calls, callID{m.from, m.id}

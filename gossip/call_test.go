@@ -63,17 +63,20 @@ func TestFailedCallsSayWhy(t *testing.T) {
 	}, answering(new(atomic.Int32)))
 }
 
-func TestOlderNodesGetNoCalls(t *testing.T) {
+func TestAMemberThatIsTooOldGetsAndMakesNoCalls(t *testing.T) {
 	var requests atomic.Int32
 	story(t, 1, 2, func(t *testing.T, _ *cluster, ns []*node) {
-		ns[0].Announce(ns[0].member("b"), gossip.CallsSince-1)
-		if _, err := ns[0].call("b", echo, nil); err == nil || requests.Load() != 0 {
-			t.Errorf("%d requests arrived, error %v", requests.Load(), err)
+		ns[0].Announce(ns[0].member("b"), gossip.MinVersion-1)
+		time.Sleep(time.Second)
+		_, to := ns[0].call("b", echo, nil)
+		_, from := ns[1].call("a", echo, nil)
+		if to == nil || from == nil || requests.Load() != 0 {
+			t.Errorf("%d requests arrived, errors %v and %v", requests.Load(), to, from)
 		}
 	}, answering(&requests))
 }
 
-func TestCallWaitsForAnUnknownVersion(t *testing.T) {
+func TestAMemberOfUnknownVersionGetsCalls(t *testing.T) {
 	var requests atomic.Int32
 	story(t, 1, 3, func(t *testing.T, _ *cluster, ns []*node) {
 		time.Sleep(time.Second)

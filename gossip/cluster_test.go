@@ -74,12 +74,11 @@ func (s *toy) Scan(_ uint64, ids []uint32, _ int) ([]uint32, uint64) {
 	return slices.AppendSeq(ids, maps.Keys(s.all())), 0
 }
 
-func (s *toy) Beyond(int) bool                                                      { return false }
-func (s *toy) Header(dst []byte, _ string) []byte                                   { return dst }
-func (s *toy) Heard(string, []byte) error                                           { return nil }
-func (s *toy) AuditPoint(dst []byte) []byte                                         { return dst }
-func (s *toy) Audit([]byte, []uint64, int) error                                    { return nil }
-func (s *toy) AuditRange(_ []byte, _, _ int, ids []uint32, _ int) ([]uint32, error) { return ids, nil }
+func (s *toy) Beyond(int) bool                                            { return false }
+func (s *toy) Header(dst []byte, _ string) []byte                         { return dst }
+func (s *toy) Heard(string, []byte) error                                 { return nil }
+func (s *toy) AuditPoint(dst []byte) []byte                               { return dst }
+func (s *toy) AuditItems([]byte, int, func(uint32, uint64, uint64)) error { return nil }
 
 // cluster is a few nodes on one network in memory, inside a synctest bubble.
 type cluster struct {

@@ -255,9 +255,13 @@ func (g *Gossip) Searching() (why string) {
 	case time.Since(strangerAt) < probedBy/2:
 		return "a node that is not a member sends gossip to it; open the gossip port for TCP and UDP in both directions"
 	}
-	known := g.View().Known
+	v := g.View()
+	if v.AwaitsUpgrade {
+		return v.PhaseNote
+	}
 	for name := range r.liveNodes() {
-		if !slices.ContainsFunc(known, func(m Member) bool {
+		isTooOld := slices.ContainsFunc(v.TooOld, func(o Outdated) bool { return o.Node == nodeName(name) })
+		if !isTooOld && !slices.ContainsFunc(v.Known, func(m Member) bool {
 			return m.Node == nodeName(name) && (m.State == Joined || memberName(m.Node, m.Writer) == name)
 		}) {
 			return nodeName(name) + " is still joining"

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -39,6 +40,17 @@ func (g *Gossip) Unlearn(m Member) {
 
 // ResolveWith replaces DNS for the advertised name. Call it before Run.
 func (g *Gossip) ResolveWith(lookup lookupFunc) { g.lookup = lookup }
+
+// TakeForOld makes g read a version from the announcements of the runs whose writer ID ends in the
+// hex digit 1. Call it before Run.
+func (g *Gossip) TakeForOld(version int) {
+	g.versionOf = func(n *memberlist.Node) int {
+		if strings.HasSuffix(n.Name, "1") {
+			return version
+		}
+		return announcedVersion(n)
+	}
+}
 
 // LiveAddr is the address at which memberlist considers a member alive, or "".
 func (g *Gossip) LiveAddr(m Member) string {

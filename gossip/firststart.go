@@ -16,6 +16,7 @@ func (j *joiner) awaitVoters(ctx context.Context) (waited bool) {
 	defer j.notJoining.Store(nil)
 	warnAt, warned := time.Now().Add(j.g.cfg.FoundAfter), ""
 	for ctx.Err() == nil {
+		j.logOutdated()
 		voters := j.countVoters(j.view())
 		j.pingAll(ctx, slices.Concat(voters.pending, voters.silent))
 		why := j.tooFewMet(voters)
@@ -88,7 +89,7 @@ func (p *pingResults) record(c candidate, isAnswered bool) {
 }
 
 // voterCount says which voters a node without a cluster has met. A voter has been met once it has
-// answered a ping, which proves that UDP works in both directions. Nodes of all releases answer pings.
+// answered a ping, which proves that UDP works in both directions.
 type voterCount struct {
 	wanted  int         // Config.Voters; 0: the node need not meet anybody
 	met     []string    // node names, including this node's

@@ -22,14 +22,16 @@ type (
 	State    = protocol.State
 	View     = protocol.View
 	Member   = protocol.Member
+	Outdated = protocol.Outdated
 )
 
 const (
 	Joining, Syncing, Synced = protocol.Joining, protocol.Syncing, protocol.Synced
 	Joined, Left, Forgotten  = protocol.Joined, protocol.Left, protocol.Forgotten
 
-	Version   = protocol.Version
-	MaxHeader = protocol.MaxHeader
+	Version    = protocol.Version
+	MinVersion = protocol.MinVersion
+	MaxHeader  = protocol.MaxHeader
 )
 
 var (
@@ -39,6 +41,10 @@ var (
 	// ErrDuplicate is wrapped by Run's error when a live node already has our name.
 	ErrDuplicate = errors.New("gossip: a running node already has this name; stop that node if this one replaces it, or choose another name with --node")
 )
+
+// NonVoterWriter returns the writer ID for a node process that never votes. See
+// [protocol.NonVoterWriter].
+func NonVoterWriter(node string, random uint32) uint64 { return protocol.NonVoterWriter(node, random) }
 
 // Config describes a node. Required are Protocol, Logger, and either Bind or Transport.
 type Config struct {
@@ -84,16 +90,17 @@ const (
 
 // Gossip is one node of a cluster. Its methods may be called from anywhere, before, during and after Run, except from State.
 type Gossip struct {
-	cfg     Config
-	keyring *memberlist.Keyring // nil: no encryption
-	lookup  lookupFunc          // resolves the name in Config.Advertise
-	stays   atomic.Bool         // see Stay
-	started chan struct{}
-	addr    string // valid once started is closed
-	view    atomic.Pointer[View]
-	counts  counters
-	runner  atomic.Pointer[runner] // set by Run
-	keysMu  sync.Mutex             // serialises SetKeys
+	cfg       Config
+	keyring   *memberlist.Keyring        // nil: no encryption
+	lookup    lookupFunc                 // resolves the name in Config.Advertise
+	versionOf func(*memberlist.Node) int // the version that a node announces
+	stays     atomic.Bool                // see Stay
+	started   chan struct{}
+	addr      string // valid once started is closed
+	view      atomic.Pointer[View]
+	counts    counters
+	runner    atomic.Pointer[runner] // set by Run
+	keysMu    sync.Mutex             // serialises SetKeys
 
 	seeds        atomic.Pointer[[]string] // replaces cfg.Seeds
 	seedsChanged chan struct{}            // wakes the joiner's probe
@@ -106,7 +113,7 @@ func New(cfg Config) (*Gossip, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	g := &Gossip{cfg: cfg, lookup: net.DefaultResolver.LookupNetIP, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
+	g := &Gossip{cfg: cfg, lookup: net.DefaultResolver.LookupNetIP, versionOf: announcedVersion, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
 	g.seeds.Store(&cfg.Seeds)
 	g.counts.init()
 	if len(cfg.Keys) > 0 {
@@ -155,7 +162,7 @@ func (g *Gossip) Forget(node string) error {
 	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Forget(now, node) })
 }
 
-// Evict is like Forget, but the member keeps its data and joins again if it returns: see Config.Rejoin. To older releases it is the same as Forget.
+// Evict is like Forget, but the member keeps its data and joins again if it returns: see Config.Rejoin.
 func (g *Gossip) Evict(node string, absentSince time.Time) error {
 	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Evict(now, node, absentSince) })
 }

@@ -131,10 +131,10 @@ func (r *runner) moveTo(a netip.AddrPort, hidden bool) error {
 	return old.list.Shutdown()
 }
 
-// announcedVersion parses the version in another node's metadata, or returns 0. See metadata.go for
-// the format.
-func announcedVersion(meta []byte) int {
-	number, _, _ := strings.Cut(string(meta), " ")
+// announcedVersion parses the version in another node's metadata, or returns 0, as for 667cf90.
+// See metadata.go for the format.
+func announcedVersion(node *memberlist.Node) int {
+	number, _, _ := strings.Cut(string(node.Meta), " ")
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil {
 		return 0
@@ -198,7 +198,7 @@ func (r *runner) NotifyJoin(n *memberlist.Node) {
 	r.liveMu.Lock()
 	defer r.liveMu.Unlock()
 	if len(r.live) < 4*protocol.MaxRoster {
-		r.live[n.Name] = liveNode{n.Address(), announcedVersion(n.Meta), announcedMetadata(n.Meta)}
+		r.live[n.Name] = liveNode{n.Address(), r.g.versionOf(n), announcedMetadata(n.Meta)}
 	}
 }
 

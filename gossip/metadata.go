@@ -7,14 +7,14 @@ import (
 )
 
 // A node's metadata in memberlist is its Version in decimal, and then, if there is any, a space and
-// the text of Config.Metadata. All releases skip that text. It travels when a node joins and when
+// the text of Config.Metadata. It travels when a node joins and when
 // it changes, and adds nothing to frames.
 
 // maxMetadata leaves room for the version within memberlist.MetaMaxSize.
 const maxMetadata = 256
 
-// Metadata returns what the member's Config.Metadata last returned. It is "" if the member is down,
-// or its release has none. It is for use within this module.
+// Metadata returns what the member's Config.Metadata last returned. It is "" if the member is down.
+// It is for use within this module.
 func (g *Gossip) Metadata(m Member) string {
 	r := g.runner.Load()
 	if r == nil {

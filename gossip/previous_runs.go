@@ -19,7 +19,7 @@ func (r *runner) ownRuns(saved savedRoster) []uint64 {
 	if len(saved.runs) > 0 {
 		return saved.runs
 	}
-	// Older releases do not record their runs, so infer the previous run. A node saves the versions
+	// Rosters from before d343fc4 have no runs, so infer the previous run. A node saves the versions
 	// of all members except itself, so the only member without a saved version is that run. If no
 	// versions were saved at all, the member must also have the newest entry in the roster.
 	var joined, unannounced []protocol.Entry

@@ -36,6 +36,6 @@ func FuzzDecodeRoster(f *testing.F) {
 		if err != nil {
 			return
 		}
-		protocol.New(protocol.Config{Announced: func(protocol.Entry) int { return 0 }}, time.Now(), saved.entries)
+		protocol.New(protocol.Config{Announced: func(string, uint64) (int, bool) { return 0, false }}, time.Now(), saved.entries)
 	})
 }

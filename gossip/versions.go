@@ -18,8 +18,7 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// versionsFile is appended to the name of the roster file. Older releases would not keep a new
-// field in the roster itself.
+// versionsFile is appended to the name of the roster file.
 const versionsFile = ".versions"
 
 // methodVersion asks a peer which version a third member has announced. The request is that
@@ -121,13 +120,7 @@ func (vs *versions) isUnsaved() bool {
 	return vs.unsaved
 }
 
-// announced returns the version that the node process in the roster entry e has announced, or 0 if
-// that is not known.
-func (r *runner) announced(e protocol.Entry) int {
-	version, _ := r.versionOf(e.Node, e.Writer)
-	return version
-}
-
+// versionOf implements protocol.Config.Announced.
 func (r *runner) versionOf(node string, writer uint64) (version int, known bool) {
 	if a, ok := r.versions.get(node); ok && a.Writer == writer {
 		return a.Version, true
@@ -148,25 +141,6 @@ func (g *Gossip) VersionKnown(m Member) bool {
 	return known && version == m.Version
 }
 
-// awaitVersion returns a member's version, waiting up to two seconds for its announcement. It
-// returns 0 if the version is still unknown.
-func (r *runner) awaitVersion(ctx context.Context, m Member) int {
-	const step, most = 20 * time.Millisecond, 2 * time.Second
-	for waited := time.Duration(0); ; waited += step {
-		version, known := r.versionOf(m.Node, m.Writer)
-		if known || waited >= most || !slices.ContainsFunc(r.g.View().Members, func(o Member) bool { return o.Writer == m.Writer }) {
-			return version
-		}
-		select {
-		case <-time.After(step):
-		case <-r.calls.stopped:
-			return 0
-		case <-ctx.Done():
-			return 0
-		}
-	}
-}
-
 // publish makes the protocol's view the current one. A member whose present run has not announced a
 // version shows that of its last run.
 func (r *runner) publish(n *protocol.Node) {
@@ -175,17 +149,14 @@ func (r *runner) publish(n *protocol.Node) {
 	for _, members := range [][]Member{v.Members, v.Known} {
 		for i := range members {
 			if m := &members[i]; m.Node != v.Self {
-				// Old releases cannot be non-voters, so a non-voter's view already has a minimum
-				// version. Never lower it.
-				if last := r.lastVersion(*m); !m.NonVoter || last > m.Version {
-					m.Version = last
-				}
+				m.Version = r.lastVersion(*m)
 			}
 		}
 	}
 	if why := r.notJoining.Load(); why != nil {
 		v.PhaseNote, v.IsHeldBack = *why, true
 	}
+	r.noteOutdated(v)
 	if r.missesSeeds(v) {
 		v.Load.Source = protocol.Unreachable
 	}
@@ -239,7 +210,7 @@ func (r *runner) askVersions(ctx context.Context) (inVain bool) {
 		case m.Node == v.Self:
 		case a.Writer != m.Writer:
 			unknown = append(unknown, m)
-		case a.Version >= CallsSince && v.At.Sub(m.ProvenAt) < r.g.cfg.Lease:
+		case v.At.Sub(m.ProvenAt) < r.g.cfg.Lease:
 			peers = append(peers, m)
 		}
 	}

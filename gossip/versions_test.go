@@ -54,7 +54,7 @@ func TestAVersionIsKnownOnlyOnceTheViewShowsIt(t *testing.T) {
 		early := a.member("b")
 		early.Version = 0
 		if a.VersionKnown(early) {
-			t.Error("an unknown version counts as that of the first release")
+			t.Error("an unknown version counts as known")
 		}
 		c.until(time.Minute, "a knows the version of b", func() bool { return a.VersionKnown(a.member("b")) })
 		if a.VersionKnown(early) {

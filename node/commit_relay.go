@@ -39,7 +39,7 @@ func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) er
 	var relays sync.WaitGroup
 	for _, via := range v.Members {
 		isEndpoint := via.Node == v.Self || via.Node == to.Node
-		if asked == maxRelays || isEndpoint || !peerapi.Supports(via, peerapi.RelayCommitSince, peerapi.AssumeOlder) || !a.Reaches(via.Node) {
+		if asked == maxRelays || isEndpoint || !a.Reaches(via.Node) {
 			continue
 		}
 		asked++

@@ -29,7 +29,7 @@ func (n *Node) memberFacts() *findings.State {
 	s := &findings.State{
 		Node: n.cfg.Node, WaitsFor: n.life.waitsFor(v), Lease: n.cfg.Lease, Paused: n.pauses.recent(time.Now()),
 		Majority: a.Majority, StopsRefill: n.lacksMajority(), WantedVoters: n.membership.Voters(), OtherKey: n.gossip.OtherKey(),
-		Gossip:    n.gossipListener(),
+		Gossip: n.gossipListener(), TooOld: v.TooOld,
 		IsStalled: n.life.status().Data() == lifecycle.Stalled, IsReceiving: isReceiving(v),
 	}
 	switch s.WaitsFor {

@@ -25,7 +25,7 @@ func (c *lifeCycle) hasLoaded() bool {
 
 // load updates the lifecycle.Data and the lifecycle.Gap. The caller holds mu.
 func (c *lifeCycle) load(v *gossip.View) {
-	if c.hasLoaded() && !c.status().Gap().Exists() && !v.AwaitsSync {
+	if c.hasLoaded() && !c.status().Gap().Exists() && !v.AwaitsSync && !v.AwaitsUpgrade {
 		return
 	}
 	stored := c.stored()
@@ -60,6 +60,7 @@ func (c *lifeCycle) peers(v *gossip.View) lifecycle.Others {
 		HasSynced:   v.Phase == gossip.Synced && !v.AwaitsSync && !mayMeetCluster,
 		AwaitsSync:  v.AwaitsSync && !v.Founded,
 		HasMajority: a.Majority,
+		AreTooOld:   v.AwaitsUpgrade,
 		ReachesAll:  a.Majority && a.ReachesAll(v),
 	}
 }

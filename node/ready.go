@@ -33,7 +33,7 @@ func (c *lifeCycle) conditions(v *gossip.View) lifecycle.Conditions {
 	n := c.node
 	a := n.refill.State.Load()
 	return lifecycle.Conditions{
-		ReadsStores: n.storage.Restoring(), IsJoining: v.Phase == gossip.Joining, IsHeldBack: v.IsHeldBack,
+		ReadsStores: n.storage.Restoring(), IsJoining: v.Phase == gossip.Joining || v.AwaitsUpgrade, IsHeldBack: v.IsHeldBack,
 		IsFetching:    v.Phase == gossip.Syncing || isReceiving(v),
 		RejectsLimits: n.CannotObey() != nil, AwaitsJWTKeys: !n.tokens.IsReady(),
 		Majority: a.Majority, RefillStopped: n.lacksMajority(), HasVote: a.HasVote(n.cfg.Node), NeverVotes: n.cfg.NoVote, HasStrict: n.HasStrict(),

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refill"
@@ -140,9 +139,7 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 		IsSynced:   v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime(),
 	}
 	if c.caughtUp() {
-		a := n.refill.State.Load()
-		p.CanGetVote = a.CanGrantVotes(peerapi.AssumeOlder)
-		p.MayGetVote = a.CanGrantVotes(n.gossip.VersionKnown)
+		p.CanGetVote = n.refill.State.Load().CanGrantVotes()
 		p.HasStrictVote, p.CanGetStrictVote = n.strict.Counts(), n.strict.CanGetVote()
 	}
 	return p

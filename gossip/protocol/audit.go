@@ -9,8 +9,7 @@ import (
 // auditState is the state of anti-entropy, rule 5 of the package comment. An audit finds and
 // repairs differences that no other rule has prevented. A node sends a peer the checksums of all
 // ranges of its items, from which the State excludes items that changed recently. The two then
-// compare the ranges that differ item by item (digests.go). With a peer from before digestsSince,
-// they exchange all their items in up to 64 such ranges.
+// compare the ranges that differ item by item (digests.go).
 type auditState struct {
 	next    time.Time
 	id      uint64         // ID of the audit whose answer this node awaits, or 0
@@ -55,8 +54,9 @@ func (n *Node) tickAudit() {
 		return
 	}
 	p := able[n.random.IntN(len(able))]
-	m := auditMessage{id: n.random.Uint64(), point: n.cfg.State.AuditPoint(nil), sums: make([]uint64, auditRanges)}
-	if len(m.point) > maxPoint || n.cfg.State.Audit(m.point, m.sums, p.commonVersion()) != nil {
+	m := auditMessage{id: n.random.Uint64(), point: n.cfg.State.AuditPoint(nil)}
+	m.sums = n.checksums(p, m.point)
+	if len(m.point) > maxPoint || m.sums == nil {
 		return
 	}
 	n.audit.id = m.id
@@ -80,59 +80,38 @@ func (n *Node) compareSums(p *peer, m *auditMessage) {
 		return
 	}
 	if p.hears == nil { // a busy node can seem silent while it computes its checksums
-		if n.comparesItems(p) { // without digests, old checksums would only cause needless repairs
-			p.earlyAudit = &auditMessage{id: m.id, point: slices.Clone(m.point), sums: m.sums}
-		}
+		p.earlyAudit = &auditMessage{id: m.id, point: slices.Clone(m.point), sums: m.sums}
 		return
 	}
 	n.audit.started[p.Node]++
-	sums := make([]uint64, auditRanges)
-	if err := n.cfg.State.Audit(m.point, sums, p.commonVersion()); err != nil {
-		n.log(slog.LevelDebug, "anti-entropy check failed", "peer", p.Node, "err", err)
-		return
-	}
+	sums := n.checksums(p, m.point)
 	diff := auditMessage{id: m.id, point: m.point}
 	for i := range sums {
 		if sums[i] != m.sums[i] {
 			diff.ranges = append(diff.ranges, uint64(i))
 		}
 	}
-	switch {
-	case len(diff.ranges) == 0:
-	case n.comparesItems(p):
+	if len(diff.ranges) > 0 {
 		n.sendDigests(p, &diff)
-	default:
-		diff.ranges = diff.ranges[:min(len(diff.ranges), auditRepair)]
-		diff.items = n.packRanges(p, &diff)
-		n.sendStream(p, kindAuditDiff, diff.encodeDiff(), nil, 0)
 	}
 }
 
-// answerDiff merges the items of p in the ranges that differ, and sends ours.
-func (n *Node) answerDiff(p *peer, m *auditMessage) {
-	if m.id != n.audit.id || m.id == 0 {
-		return
+// checksums returns the checksum of each range of the items that p knows, or nil if the state fails.
+func (n *Node) checksums(p *peer, point []byte) []uint64 {
+	sums := make([]uint64, auditRanges)
+	if !n.eachItem(p, point, func(_ uint32, name, state uint64) { sums[name%auditRanges] += state }) {
+		return nil
 	}
-	n.audit.id = 0
-	if ours := n.packRanges(p, m); len(ours) > 0 {
-		n.sendStream(p, kindAuditReply, ours, nil, 0)
-	}
-	n.repair(p, m.items)
+	return sums
 }
 
-// packRanges packs the items in the ranges of m, as many as fit into one stream. Any others are
-// left to the next audit.
-func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
-	var ids []uint32
-	for _, i := range m.ranges {
-		var err error
-		if ids, err = n.cfg.State.AuditRange(m.point, int(i), auditRanges, ids, p.commonVersion()); err != nil {
-			n.log(slog.LevelDebug, "anti-entropy check failed", "err", err)
-			return nil
-		}
+// eachItem visits all items that p knows. It reports whether the state could do that.
+func (n *Node) eachItem(p *peer, point []byte, visit func(id uint32, name, state uint64)) bool {
+	err := n.cfg.State.AuditItems(point, p.commonVersion(), visit)
+	if err != nil {
+		n.log(slog.LevelDebug, "anti-entropy check failed", "peer", p.Node, "err", err)
 	}
-	items, _ := n.pack(p, &queue{ids: ids}, maxChunk)
-	return items
+	return err == nil
 }
 
 // repair merges the items received in an audit. Other nodes may lack them too, so the items that

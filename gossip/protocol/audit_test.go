@@ -14,7 +14,7 @@ func busyPair(t *testing.T, version int) (c *cluster, a, b *testNode, load func(
 	c.link.delay = 75 * time.Millisecond
 	c.setup = func(cfg *Config) {
 		cfg.AuditEvery = time.Hour
-		cfg.Announced = func(Entry) int { return version }
+		cfg.Announced = announcing(version)
 	}
 	c.grow(2)
 	load = func(lasts time.Duration) {
@@ -67,19 +67,11 @@ func TestAnAuditIsAnsweredAfterASilence(t *testing.T) {
 	c.equal(5 * time.Second)
 }
 
-func TestAuditsWithAnOlderPeerExchangeWholeRanges(t *testing.T) {
-	c, a, b, _ := busyPair(t, digestsSince-1)
-	c.run(10 * time.Second)
-	for i := range uint32(auditRepair + 1) {
-		a.plant(10*auditRanges+i, 1)
-	}
-	for _, want := range []int{auditRepair, auditRepair + 1} {
-		a.audit.next = c.now
-		c.run(10 * time.Second) // until the repaired items are no longer recent
-		if b.repairs != want {
-			t.Fatalf("%d repairs, want %d", b.repairs, want)
-		}
-	}
+func TestAPeerOfUnknownVersionIsAudited(t *testing.T) {
+	c, a, _, _ := busyPair(t, 0)
+	a.plant(9999, 1)
+	a.audit.next = c.now
+	c.equal(5 * time.Second)
 }
 
 // countlessItems has more items than fit into one message of digests.

@@ -71,7 +71,7 @@ func (c *cluster) start(name string, saved ...Entry) *testNode {
 	n.items = &items{c: c, ids: map[uint32]uint32{}, dirty: map[uint32]bool{}}
 	cfg := Config{Cluster: "test", Node: name, Region: "here", Writer: 1000*uint64(number+1) + c.seq, Addr: c.addr(name),
 		RoundRegion: 50 * time.Millisecond, RoundWAN: 200 * time.Millisecond, Lease: 3 * time.Second, AuditEvery: 3 * time.Minute,
-		State: n.items, Announced: func(Entry) int { return Version }}
+		State: n.items, Announced: announcing(Version)}
 	if c.setup != nil {
 		c.setup(&cfg)
 	}
@@ -81,6 +81,11 @@ func (c *cluster) start(name string, saved ...Entry) *testNode {
 	n.Join(c.now)
 	n.exchange()
 	return n
+}
+
+// announcing returns a Config.Announced for which all nodes have one version. 0 means unknown.
+func announcing(version int) func(string, uint64) (int, bool) {
+	return func(string, uint64) (int, bool) { return version, version > 0 }
 }
 
 func (c *cluster) addr(name string) string { return fmt.Sprintf("10.0.0.%d:7946", name[0]-'a'+1) }
@@ -360,9 +365,6 @@ func describe(b []byte) string {
 	if f.auditSums != nil {
 		parts = append(parts, "audit: checksums")
 	}
-	if f.auditDiff != nil {
-		parts = append(parts, fmt.Sprintf("audit: differing ranges: %d, ours: %s", len(f.auditDiff.ranges), itemText(f.auditDiff.items)))
-	}
 	if f.auditDigests != nil {
 		parts = append(parts, fmt.Sprintf("audit: differing ranges: %d, digests: %d", len(f.auditDigests.ranges), len(f.auditDigests.digests)))
 	}
@@ -504,14 +506,6 @@ func (s *items) AuditPoint(dst []byte) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(s.c.now.Add(-5*time.Second).UnixNano()))
 }
 
-func (s *items) Audit(point []byte, sums []uint64, _ int) error {
-	ids, _ := s.AuditRange(point, 0, 1, nil, 0)
-	for _, id := range ids {
-		sums[int(s.keys[id])%len(sums)] ^= s.hash(id)
-	}
-	return nil
-}
-
 func (s *items) hash(id uint32) uint64 {
 	return xxhash.Sum64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, s.keys[id]), s.values[id]))
 }
@@ -526,14 +520,4 @@ func (s *items) AuditItems(point []byte, _ int, each func(id uint32, name, state
 		each(uint32(id), uint64(key), state)
 	}
 	return nil
-}
-
-func (s *items) AuditRange(point []byte, i, n int, ids []uint32, _ int) ([]uint32, error) {
-	at := time.Unix(0, int64(binary.BigEndian.Uint64(point)))
-	for id, key := range s.keys {
-		if int(key)%n == i && s.touched[id].Before(at) {
-			ids = append(ids, uint32(id))
-		}
-	}
-	return ids, nil
 }

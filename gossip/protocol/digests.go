@@ -1,9 +1,6 @@
 package protocol
 
-import (
-	"log/slog"
-	"slices"
-)
+import "slices"
 
 // On busy nodes, the checksums of many ranges differ although nothing is lost: each node leaves out
 // the items that it has seen change recently, and no two nodes see a change at the same moment. So
@@ -14,13 +11,6 @@ import (
 //	b → a   audit digests   the ranges that differ, and a digest of each item in them
 //	a → b   audit wanted    the digests of b that a does not have, and the items of a that b does not have
 //	b → a   audit reply     the items with those digests
-
-// itemState is a State whose items can be compared one by one.
-type itemState interface {
-	// AuditItems calls each for all items. The remainder of name, divided by the number of ranges,
-	// is the item's range. state is 0 for an item that Audit leaves out.
-	AuditItems(point []byte, version int, each func(id uint32, name, state uint64)) error
-}
 
 // digest has 32 bits of the hash of an item's name, followed by 32 bits of the hash of its state.
 // Those are 0 if the item is not to be compared.
@@ -37,23 +27,9 @@ func (d digest) name() digest    { return d >> 32 << 32 }
 func (d digest) isRecent() bool  { return d == d.name() }
 func (d digest) rangeOf() uint64 { return uint64(d>>32) % auditRanges }
 
-// comparesItems reports whether audits with p use digests.
-func (n *Node) comparesItems(p *peer) bool {
-	_, ok := n.cfg.State.(itemState)
-	return ok && p.version >= digestsSince
-}
-
-// eachDigest visits all items that p knows. It reports whether the state could do that.
+// eachDigest is eachItem for the items' digests.
 func (n *Node) eachDigest(p *peer, point []byte, visit func(id uint32, d digest)) bool {
-	state, ok := n.cfg.State.(itemState)
-	if !ok {
-		return false
-	}
-	err := state.AuditItems(point, p.commonVersion(), func(id uint32, name, state uint64) { visit(id, newDigest(name, state)) })
-	if err != nil {
-		n.log(slog.LevelDebug, "anti-entropy check failed", "peer", p.Node, "err", err)
-	}
-	return err == nil
+	return n.eachItem(p, point, func(id uint32, name, state uint64) { visit(id, newDigest(name, state)) })
 }
 
 // sendDigests sends p the digests of the ranges of m. If they exceed maxDigests, it chooses some of

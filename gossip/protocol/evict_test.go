@@ -15,7 +15,7 @@ func FuzzEviction(f *testing.F) {
 		if since, _ := (Entry{Region: region, State: Forgotten}).evicted(); e.isEvicted() || since.Before(time.Time{}) {
 			t.Errorf("%q is read as an eviction since %v", region, since)
 		}
-		n := New(Config{Node: "a", Announced: func(Entry) int { return Version }}, epoch, []Entry{e})
+		n := New(Config{Node: "a", Announced: announcing(Version)}, epoch, []Entry{e})
 		seconds %= 1 << 40
 		err := n.Evict(epoch, "b", time.Unix(seconds, 0))
 		e = n.roster["b"]

@@ -49,7 +49,7 @@ const (
 	kindSyncDone
 	kindItems
 	kindAuditSums
-	kindAuditDiff
+	kindAuditDiff // skipped; the previous release answers an audit with it until it knows this node's version
 	kindAuditReply
 	kindReport
 	kindAuditDigests
@@ -80,7 +80,6 @@ type frame struct {
 	syncDone     uint64 // ID of the sync that the sender has finished serving, or 0
 	items        [][]byte
 	auditSums    *auditMessage
-	auditDiff    *auditMessage
 	auditReply   []byte // nil if the frame has no such section
 	report       *report
 	auditDigests *auditMessage
@@ -181,8 +180,6 @@ func (r *reader) section(k kind, f *frame) {
 		f.items = append(f.items, r.rest())
 	case kindAuditSums:
 		f.auditSums = r.auditSums()
-	case kindAuditDiff:
-		f.auditDiff = r.auditDiff()
 	case kindAuditReply:
 		f.auditReply = r.rest()
 	case kindReport:
@@ -193,7 +190,7 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditWanted = r.auditDigests()
 	case kindStores:
 		f.stores = r.storeReport()
-	default: // skip a section that a later version has added
+	default: // skip kindAuditDiff, and sections that a later version has added
 		r.b = nil
 	}
 }

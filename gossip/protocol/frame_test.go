@@ -11,7 +11,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// sample is a frame with every section of the first release.
+// sample is a frame with the sections up to kindAuditReply.
 func sample() *frame {
 	return &frame{
 		head: head{flags: flagStream, cluster: hashName("openclaw"), node: "edge-1", writer: 0x1122334455667788,
@@ -24,7 +24,6 @@ func sample() *frame {
 		},
 		syncRequest: 9, syncDone: 7, items: [][]byte{[]byte("items"), []byte("more")},
 		auditSums:  &auditMessage{id: 8, point: []byte("now"), sums: []uint64{1, 2, 3}},
-		auditDiff:  &auditMessage{id: 8, point: []byte("now"), ranges: []uint64{0, 7}, items: []byte("mine")},
 		auditReply: []byte("yours"),
 	}
 }
@@ -46,9 +45,6 @@ func encode(f *frame) []byte {
 	}
 	if f.auditSums != nil {
 		b = appendSection(b, kindAuditSums, f.auditSums.encodeSums())
-	}
-	if f.auditDiff != nil {
-		b = appendSection(b, kindAuditDiff, f.auditDiff.encodeDiff())
 	}
 	if f.auditReply != nil {
 		b = appendSection(b, kindAuditReply, f.auditReply)
@@ -129,7 +125,7 @@ func FuzzDecodeFrame(f *testing.F) {
 		_, _ = decodeFrame(b)
 		sealed := appendChecksum(bytes.Clone(b))
 		got, err := decodeFrame(sealed)
-		if err != nil {
+		if err != nil || hasAuditDiff(b) {
 			return
 		}
 		again := encode(got)
@@ -140,13 +136,28 @@ func FuzzDecodeFrame(f *testing.F) {
 	})
 }
 
-// A later version may add sections after the currently known ones.
-func TestSectionsOfALaterVersionAreSkipped(t *testing.T) {
+// hasAuditDiff reports whether a valid frame without its checksum has that section.
+func hasAuditDiff(b []byte) bool {
+	r := reader{b: b}
+	r.head(new(head))
+	for len(r.b) > 0 {
+		if kind(r.uint(1)) == kindAuditDiff {
+			return true
+		}
+		r.bytes(MaxFrame)
+	}
+	return false
+}
+
+// The previous release can send an audit diff, and a later one may add sections.
+func TestUnknownSectionsAreSkipped(t *testing.T) {
 	h := head{cluster: 1, node: "a", writer: 1}
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))
+	b = appendSection(b, kindAuditDiff, []byte("ranges"))
+	b = appendSection(b, kindAuditReply, []byte("yours"))
 	b = appendSection(b, kindStores+1, []byte("something new"))
 	f, err := decodeFrame(appendChecksum(b))
-	if err != nil || len(f.items) != 1 {
+	if err != nil || len(f.items) != 1 || string(f.auditReply) != "yours" {
 		t.Errorf("%+v, %v", f, err)
 	}
 }

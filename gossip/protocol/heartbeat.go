@@ -6,8 +6,7 @@ import "time"
 // cluster size, so peers in the same region do not always get one in every round. Changes,
 // acknowledgements and retransmissions are never delayed.
 //
-//   - An idle node skips every other round. Its peers still count it as heard (see hearsNow), even
-//     those of releases that never skip a round.
+//   - An idle node skips every other round. Its peers still count it as heard (see hearsNow).
 //   - In a large cluster, a peer gets one in every fourth round, and hearsNow waits four times as
 //     long, as it does between regions.
 
@@ -27,7 +26,7 @@ func (n *Node) maySkip(p *peer) bool {
 
 // heartbeatEvery returns the time between two frames that this node and p expect of each other.
 func (n *Node) heartbeatEvery(p *peer) time.Duration {
-	if len(n.peers) >= largeCluster && p.version >= sparseSince && n.maySkip(p) {
+	if len(n.peers) >= largeCluster && n.maySkip(p) {
 		return sparseRounds * p.interval
 	}
 	return p.interval

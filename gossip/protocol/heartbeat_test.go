@@ -41,20 +41,14 @@ func TestALargeClusterSendsFewHeartbeatsButHoldsNothingBack(t *testing.T) {
 	c := newCluster(t, 1)
 	c.setup = func(cfg *Config) {
 		cfg.MaxSilence = 600 * time.Millisecond
-		cfg.Announced = func(e Entry) int {
-			if e.Node == "c" {
-				return sparseSince - 1
-			}
-			return Version
-		}
 	}
 	nodes := c.grow(largeCluster + 1)
 	a, b := nodes[0], nodes[1]
 	c.run(3 * time.Second)
 	before := a.frames
 	c.run(time.Second)
-	if got, want := a.frames-before, (largeCluster-1)*5+10; got != want {
-		t.Errorf("%d frames in a second, want %d: 5 to each peer, and 10 to the older one", got, want)
+	if got, want := a.frames-before, largeCluster*5; got != want {
+		t.Errorf("%d frames in a second, want %d: 5 to each peer", got, want)
 	}
 	for key := range uint32(sparseRounds) {
 		a.set(key, 7)

@@ -95,9 +95,9 @@ func TestANodeWithItsOwnDataStopsWaiting(t *testing.T) {
 	l.is(Synced, 0)
 }
 
-func TestALoadFromAnOlderPeerAdvances(t *testing.T) {
+func TestALoadAdvancesBeforeThePeerKnowsTheVersion(t *testing.T) {
 	c, a := slowCluster(t, 1)
-	a.cfg.Announced = func(Entry) int { return 0 } // so it sends no reports
+	a.cfg.Announced = announcing(0)
 	l := c.startWith("e", StoredData)
 	l.fill(manyItems)
 	l.reports(time.Minute, Delivering, Delivered)
@@ -106,7 +106,7 @@ func TestALoadFromAnOlderPeerAdvances(t *testing.T) {
 func TestNewChangesAreNoProgress(t *testing.T) {
 	for _, version := range []int{0, Version} {
 		c, a := slowCluster(t, 1)
-		a.cfg.Announced = func(Entry) int { return version }
+		a.cfg.Announced = announcing(version)
 		a.keepsChanging(0, 3)
 		c.streamRate = 1
 		l := c.startWith("e", NoData)

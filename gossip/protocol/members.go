@@ -154,6 +154,9 @@ func (n *Node) Forget(now time.Time, node string) error {
 // frames of members which nodes have left or were forgotten. The exception is a roster that evicts
 // this node. It is merged whole, so that nodes that were evicted together with this one cannot
 // restore its vote.
+//
+// This is also the only way by which a node that is too old could become a member, so its entry is
+// left out. A node that has not joined yet keeps it, because it has found its cluster.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
 	r := reader{b: b}
@@ -163,6 +166,9 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 		return
 	}
 	if n.phase != Joining {
+		listsThisRun := slices.ContainsFunc(es, func(e Entry) bool { return e.Writer == n.cfg.Writer })
+		n.metCluster = n.metCluster || n.founded && !listsThisRun
+		es = slices.DeleteFunc(es, func(e Entry) bool { return n.isTooOld(e.Node, e.Writer) })
 		n.undoMutualForget(es)
 	}
 	if n.phase != Joining && !n.evictsUs(es) {

@@ -35,8 +35,9 @@ type Config struct {
 	Stores func() (all, unread Stores)
 
 	// Package gossip sets the following fields once it is listening.
-	Addr      string          // IP:port at which peers reach this node
-	Announced func(Entry) int // the Version that a peer announces
+	Addr string // IP:port at which peers reach this node
+	// Announced returns the Version that a run of a node has announced, and whether that is known.
+	Announced func(node string, writer uint64) (version int, known bool)
 }
 
 // Node is the protocol state of one node. The caller passes in the current time, and acts on Output
@@ -58,6 +59,7 @@ type Node struct {
 	wasListed   bool   // the saved roster listed this node as Joined or Left
 	rejoins     int    // see View.Rejoins
 	founded     bool
+	metCluster  bool      // see View.MetCluster
 	resumes     uint64    // see View.Resumes
 	contacted   bool      // frames arrived while the roster was empty
 	removalSent time.Time // see sendRemoval
@@ -170,6 +172,7 @@ const (
 	DropCluster  Drop = "cluster"      // a frame of another cluster
 	DropUnknown  Drop = "unknown"      // the sender is not in the roster, or not yet
 	DropStale    Drop = "stale_writer" // the sender is an earlier run of its node
+	DropTooOld   Drop = "old_release"  // the sender has announced less than MinVersion
 	DropReceipt  Drop = "receipt"      // the frame acknowledges a frame that was never sent
 	DropRefused  Drop = "refused"      // the State rejected the header or the items
 	DropNotYet   Drop = "later"        // the State cannot accept the items yet, so the peer will resend them
@@ -180,7 +183,7 @@ const (
 )
 
 // Drops lists every Drop reason.
-var Drops = []Drop{DropGarbage, DropCluster, DropUnknown, DropStale, DropReceipt, DropRefused, DropNotYet, DropOversize, DropOutbox, DropBacklog, DropRoster}
+var Drops = []Drop{DropGarbage, DropCluster, DropUnknown, DropStale, DropTooOld, DropReceipt, DropRefused, DropNotYet, DropOversize, DropOutbox, DropBacklog, DropRoster}
 
 func (n *Node) drop(why Drop) { n.out.Dropped = append(n.out.Dropped, why) }
 

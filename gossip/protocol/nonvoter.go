@@ -7,9 +7,8 @@ import "log/slog"
 // that.
 //
 // The writer ID encodes whether a run of a node votes: for a non-voter, its upper half is the
-// complement of the hash of the node's name. A separate field would be dropped by older nodes that
-// pass on rosters, and a separate message could arrive late or never. Either would make a dead
-// non-voter count as a missing member.
+// complement of the hash of the node's name. A separate message could arrive late or never, which
+// would make a dead non-voter count as a missing member.
 
 // NonVoterWriter returns the Config.Writer of a run that never votes.
 func NonVoterWriter(node string, random uint32) uint64 {
@@ -18,12 +17,6 @@ func NonVoterWriter(node string, random uint32) uint64 {
 
 func isNonVoter(node string, writer uint64) bool {
 	return writer == NonVoterWriter(node, uint32(writer))
-}
-
-// Ignores reports whether this node drops the frames of peers of a version. A non-voter ignores
-// older nodes, which would give it a vote if they could reach it. Other members relay their changes.
-func (n *Node) Ignores(version int) bool {
-	return version < nonVotersSince && isNonVoter(n.cfg.Node, n.cfg.Writer)
 }
 
 // removesUs reports whether e says that others have removed this non-voter while it was running.

@@ -17,7 +17,7 @@ type peer struct {
 	sentAt     time.Time     // time of the last round in which the peer was sent a frame
 	sentRoster uint64        // hash of our roster at sentAt
 	awaitsAck  bool          // since sentAt, the peer has sent more than a heartbeat, or one of its frames was lost
-	version    int           // the Version that the peer announces
+	version    int           // the Version that the peer announces; 0 if that is not known yet
 	more       bool          // the last packets could not hold all queued items, so sending continues at the next tick
 
 	// State learned from the peer's frames.
@@ -41,7 +41,7 @@ type peer struct {
 	report       report         // from its newest packet
 	stores       *storeReport   // from the same packet as report; nil if it has a copy
 	holdsSince   time.Time      // when report.holds last changed
-	fetched      fetched
+	fetched      uint64         // the most items that a sync from it has delivered since the last one that finished
 
 	provenAt time.Time // send time of our newest frame that the peer has acknowledged
 	rtt      time.Duration
@@ -81,12 +81,10 @@ func (n *Node) newPeer(e Entry) *peer {
 		interval = n.cfg.RoundRegion
 	}
 	offset := time.Duration(uint64(hashName(e.Node)) * uint64(interval) >> 32)
-	return &peer{Entry: e, version: n.cfg.Announced(e), interval: interval, next: n.now.Add(offset), seq: n.seq,
+	version, _ := n.cfg.Announced(e.Node, e.Writer)
+	return &peer{Entry: e, version: version, interval: interval, next: n.now.Add(offset), seq: n.seq,
 		window: firstWindow, relayPending: make(map[*peer]*queue)}
 }
-
-// commonVersion returns the highest Version that both this node and p support.
-func (p *peer) commonVersion() int { return min(p.version, Version) }
 
 func (p *peer) mayVote() bool { return !isNonVoter(p.Node, p.Writer) }
 

@@ -1,15 +1,10 @@
 package protocol
 
-import (
-	"encoding/binary"
-	"hash/crc32"
-)
-
-const maxChunkSums = 1 << 16 // limit on fetched.chunks
+import "encoding/binary"
 
 // report is the section in which a node says what it holds, and how far it has served the
 // receiver's sync. It is in every packet, unless the sender is established and serves no sync to
-// the receiver. Older releases skip it, and send none.
+// the receiver. The previous release also omits it until it knows the receiver's version.
 //
 //	holds (1), progress, sync ID (8), items, total
 type report struct {
@@ -35,7 +30,7 @@ func (r *reader) report() *report {
 
 // reportFor returns the encoded report section for a packet to p, or nil.
 func (n *Node) reportFor(p *peer) []byte {
-	if p.version == 0 || n.load.holds == holdsAll && !p.syncing {
+	if n.load.holds == holdsAll && !p.syncing {
 		return nil
 	}
 	r := report{holds: n.load.holds, progress: n.load.read + n.load.steps}
@@ -47,13 +42,6 @@ func (n *Node) reportFor(p *peer) []byte {
 		}
 	}
 	return appendSection(nil, kindReport, r.encode())
-}
-
-// fetched is how far the syncs from one peer have got since the last one that finished. A sync that
-// starts over advances only beyond that.
-type fetched struct {
-	items  uint64
-	chunks map[uint32]bool // checksums of the streams of a peer that sends no reports
 }
 
 // noteReport takes the report from f, the newest packet of p.
@@ -84,29 +72,14 @@ func (n *Node) noteReport(p *peer, f *frame) {
 	if r.items > old.items {
 		n.sync.itemsAt = n.now
 	}
-	if r.items > p.fetched.items {
+	if r.items > p.fetched { // a sync that starts over advances only beyond that
 		n.advance(p, r.items)
 	}
 }
 
-// noteChunk estimates the progress of a sync from a peer that sends no reports. All but the end of
-// a sync comes by stream, and new changes rarely do.
-func (n *Node) noteChunk(p *peer, items []byte, changed int) {
-	n.sync.itemsAt = n.now
-	sum := crc32.Checksum(items, castagnoli)
-	if p.fetched.chunks[sum] {
-		return
-	}
-	if p.fetched.chunks == nil || len(p.fetched.chunks) >= maxChunkSums {
-		p.fetched.chunks = make(map[uint32]bool)
-	}
-	p.fetched.chunks[sum] = true
-	n.advance(p, p.fetched.items+uint64(changed))
-}
-
 // advance records that the sync from p has advanced, to this number of items.
 func (n *Node) advance(p *peer, items uint64) {
-	p.fetched.items, n.load.Items = items, items
+	p.fetched, n.load.Items = items, items
 	n.sync.advancedAt = n.now
 	if n.lacks(p) {
 		n.load.advancedAt = n.now

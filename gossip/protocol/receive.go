@@ -63,6 +63,8 @@ func (n *Node) sender(f *frame) *peer {
 		n.drop(DropCluster)
 	case f.writer == n.cfg.Writer: // one of our own frames, reflected back
 		n.drop(DropUnknown)
+	case n.isTooOld(f.node, f.writer):
+		n.drop(DropTooOld)
 	case !known || f.writer != e.Writer && f.counter > e.Counter:
 		n.contacted = n.contacted || len(n.roster) == 0
 		n.drop(DropUnknown)
@@ -73,7 +75,6 @@ func (n *Node) sender(f *frame) *peer {
 	case f.writer != e.Writer:
 		n.drop(DropStale)
 	case p == nil || f.to != n.cfg.Writer: // the sender has our name, or the frame is for an earlier run of this node
-	case n.Ignores(p.version):
 	case f.acks.newest > p.seq:
 		n.drop(DropReceipt)
 	default:
@@ -122,9 +123,6 @@ func (n *Node) receiveSections(p *peer, f *frame) {
 	if f.auditSums != nil {
 		n.compareSums(p, f.auditSums)
 	}
-	if f.auditDiff != nil {
-		n.answerDiff(p, f.auditDiff)
-	}
 	if f.auditDigests != nil {
 		n.compareDigests(p, f.auditDigests)
 	}
@@ -149,8 +147,6 @@ func (n *Node) receiveItems(p *peer, f *frame, items []byte) {
 			n.auditSoon()
 		}
 	case p.syncRequest == 0:
-	case f.flags&flagStream != 0 && p.report.syncID == 0:
-		n.noteChunk(p, items, len(changed))
 	case !n.lacks(p): // a first load does not take new changes for progress
 		n.sync.itemsAt = n.now
 	}

@@ -60,12 +60,14 @@ func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 	})
 }
 
-// A peer of an unknown version does not get the newer kinds of items. One that never announces a
-// version runs the first release.
+// A peer of an unknown version does not get the newer kinds of items. Its sync ends even if its
+// announcement never arrives.
 func TestFirstSyncWaitsBrieflyForTheVersion(t *testing.T) {
 	for _, version := range []int{Version, 0} {
 		c, announced := newCluster(t, 1), 0
-		c.setup = func(cfg *Config) { cfg.Announced = func(Entry) int { return announced } }
+		c.setup = func(cfg *Config) {
+			cfg.Announced = func(string, uint64) (int, bool) { return announced, announced > 0 }
+		}
 		c.grow(1)
 		late := c.start("b")
 		c.run(versionPatience / 2)

@@ -11,22 +11,19 @@ import (
 //	sync request, sync done   id (8)
 //	items                     items
 //	audit sums                id (8), point, n × sum (8)        checksums of all ranges, as of point
-//	audit diff                id (8), point, n × range, items   the ranges that differ, and the sender's items in them
-//	audit reply               items                             the receiver's items in them, or those that are wanted
+//	audit reply               items                             the items that are wanted
 //	audit digests, wanted     id (8), point, n × range, m × digest (8), items     see digests.go
 
 const (
 	auditRanges = 1024    // ranges that the items are divided into
-	auditRepair = 64      // most ranges in an audit diff
 	maxDigests  = 1 << 19 // most digests in a message, which then has 4 MB
 	maxPoint    = 4096    // maximum size of State.AuditPoint, in bytes
 )
 
-// auditMessage is a message of an audit, except for the reply, in which two nodes compare checksums
-// of their items to find and repair differences. The first, "audit sums", sets sums to one checksum
-// for each range of items. The answer, "audit diff", sets ranges to the indexes of the ranges whose
-// checksums differ, and items to the answering node's items in them. Both carry the audit's id, and
-// in point the moment for which the checksums are computed (see State.AuditPoint).
+// auditMessage is a message of an audit, except for the reply; digests.go has their order. "Audit
+// sums" sets sums to one checksum for each range of items. The answers set ranges to the indexes of
+// the ranges whose checksums differ. All carry the audit's id, and in point the moment for which
+// the checksums are computed (see State.AuditPoint).
 type auditMessage struct {
 	id      uint64
 	point   []byte
@@ -50,18 +47,11 @@ func (a *auditMessage) encodeSums() []byte {
 	return b
 }
 
-func (a *auditMessage) appendRanges() []byte {
+func (a *auditMessage) encodeDigests() []byte {
 	b := a.appendStart(len(a.ranges))
 	for _, i := range a.ranges {
 		b = binary.AppendUvarint(b, i)
 	}
-	return b
-}
-
-func (a *auditMessage) encodeDiff() []byte { return append(a.appendRanges(), a.items...) }
-
-func (a *auditMessage) encodeDigests() []byte {
-	b := a.appendRanges()
 	b = binary.AppendUvarint(b, uint64(len(a.digests)))
 	b = slices.Grow(b, 8*len(a.digests)+len(a.items))
 	for _, d := range a.digests {
@@ -86,24 +76,13 @@ func (r *reader) auditSums() *auditMessage {
 	return a
 }
 
-func (r *reader) auditRanges(most int) *auditMessage {
+func (r *reader) auditDigests() *auditMessage {
 	a := &auditMessage{id: r.uint(8), point: r.bytes(maxPoint)}
-	for range r.count(most) {
+	for range r.count(auditRanges) {
 		i := r.uvarint()
 		r.bad = r.bad || i >= auditRanges || len(a.ranges) > 0 && i <= a.ranges[len(a.ranges)-1]
 		a.ranges = append(a.ranges, i)
 	}
-	return a
-}
-
-func (r *reader) auditDiff() *auditMessage {
-	a := r.auditRanges(auditRepair)
-	a.items = r.rest()
-	return a
-}
-
-func (r *reader) auditDigests() *auditMessage {
-	a := r.auditRanges(auditRanges)
 	encoded := r.take(8 * r.count(maxDigests))
 	a.digests = make([]digest, len(encoded)/8)
 	for i := range a.digests {

@@ -38,7 +38,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 	if p.received.newest > 0 {
 		h.acks.delay = max(0, n.now.Sub(p.newestAt))
 	}
-	if n.phase == Synced && (p.version > 0 || n.load.holds == holdsAll) { // without a report, founders mean holdsAll
+	if n.phase == Synced {
 		h.founders = n.sync.founders
 	}
 	n.header = n.cfg.State.Header(n.header[:0], p.Node)
@@ -48,7 +48,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 	}
 	d := &draft{sentFrame: sentFrame{seq: p.seq, at: n.now, stream: flags&flagStream != 0}, b: appendHead(make([]byte, 0, size), &h)}
 	if !d.stream {
-		d.report = n.appendStores(n.reportFor(p), p)
+		d.report = n.appendStores(n.reportFor(p))
 	}
 	return d
 }
@@ -247,22 +247,4 @@ func (n *Node) pack(p *peer, q *queue, room int) (items []byte, count int) {
 		n.itemSize = min(1024, max(n.itemSize, 4))
 	}
 	return n.packed, count
-}
-
-// awaitsVersion reports whether p's sync should stay open because p's version announcement may
-// still arrive, and would make more kinds of items eligible. The wait is limited, because the first
-// release announces no version.
-func (n *Node) awaitsVersion(p *peer) bool {
-	return p.version == 0 && n.now.Sub(p.syncSince) < versionPatience && n.cfg.State.Beyond(0)
-}
-
-// updateVersion records a higher version announced by p. If items were withheld because p seemed
-// too old for their kind, all items are queued again.
-func (n *Node) updateVersion(p *peer) {
-	if v := n.cfg.Announced(p.Entry); v > p.version {
-		if n.cfg.State.Beyond(p.version) {
-			p.queueAll(n.now)
-		}
-		p.version = v
-	}
 }

@@ -31,10 +31,9 @@ type State interface {
 	// Scan iterates over all items. It appends up to max IDs starting at cursor, which is 0 at
 	// first, and returns the next cursor, or 0 at the end.
 	Scan(cursor uint64, ids []uint32, max int) (out []uint32, next uint64)
-	// AuditPoint appends the moment for which two nodes compare checksums. Audit computes one for
-	// each range of keys, and AuditRange appends the ids of the items in range i of n. Both leave
-	// out kinds of items that a node of this Version does not know.
+	// AuditPoint appends the moment for which two nodes compare their items.
 	AuditPoint(dst []byte) []byte
-	Audit(point []byte, sums []uint64, version int) error
-	AuditRange(point []byte, i, n int, ids []uint32, version int) ([]uint32, error)
+	// AuditItems calls each with the hashes of every item's name and state, for the kinds that a
+	// node of this Version knows. state is 0 for an item that is not to be compared.
+	AuditItems(point []byte, version int, each func(id uint32, name, state uint64)) error
 }

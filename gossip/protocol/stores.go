@@ -9,17 +9,16 @@ package protocol
 // Stores is a set of shared stores. All nodes of a cluster must use the same bit for a store.
 type Stores uint8
 
-// storeReport is the section that a node without a copy adds to its packets. Older releases skip it,
-// and send none.
+// storeReport is the section that a node without a copy adds to its packets.
 //
 //	all (1), unread (1)
 type storeReport struct{ all, unread Stores }
 
 func (s *storeReport) encode() []byte { return []byte{byte(s.all), byte(s.unread)} }
 
-// appendStores appends this node's storeReport, if it has one, to the sections of a packet to p.
-func (n *Node) appendStores(sections []byte, p *peer) []byte {
-	if p.version == 0 || n.load.stores == nil {
+// appendStores appends this node's storeReport, if it has one, to the sections of a packet.
+func (n *Node) appendStores(sections []byte) []byte {
+	if n.load.stores == nil {
 		return sections
 	}
 	return appendSection(sections, kindStores, n.load.stores.encode())

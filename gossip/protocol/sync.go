@@ -230,7 +230,7 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	}
 	s.doneBy = p.Node
 	s.patience = 0
-	p.fetched = fetched{}
+	p.fetched = 0
 	n.load.got = max(n.load.got, s.worth)
 	n.load.advancedAt = n.now
 	if n.phase == Synced {

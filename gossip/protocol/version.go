@@ -1,21 +1,42 @@
 package protocol
 
-// Version is the gossip protocol version that this node supports and announces to its peers. Nodes
-// of the first release announce none, which counts as version 0. During an upgrade, nodes of
-// several versions work together:
+// Version is the gossip protocol version that this node announces to its peers. During an upgrade,
+// it works together with nodes of MinVersion:
 //
-//   - A new kind of item is sent only to nodes whose version supports it; see State. Older nodes
-//     would reject all data that follows it.
-//   - The same applies to new sections, and to additions at the end of a header. From version 1 on,
-//     nodes skip those that they do not know.
+//   - A new kind of item is sent only to nodes whose version supports it; see State.
+//   - The same applies to new sections, and to additions at the end of a header.
 //
-// Increase Version with every change that an older node would reject.
-const Version = 14
+// Each release raises Version, even if no format changes. That is how the next release tells it
+// from its predecessors.
+const Version = 15
 
-// The first Version with each feature of this package. gossip.CallsSince precedes them, and
-// node/internal/peerapi has those of other features.
-const (
-	sparseSince    = 4  // expects a heartbeat only every sparseRounds
-	nonVotersSince = 4  // supports non-voters
-	digestsSince   = 14 // compares the items of an audit one by one
-)
+// MinVersion is the Version that the previous release announces. A node that announces less is
+// turned away. A member whose announcement has not arrived yet is treated as having MinVersion.
+const MinVersion = 14
+
+// isTooOld reports whether a run of a node is known to have announced less than MinVersion.
+func (n *Node) isTooOld(node string, writer uint64) bool {
+	version, known := n.cfg.Announced(node, writer)
+	return known && version < MinVersion
+}
+
+// commonVersion returns the highest Version that both this node and p support.
+func (p *peer) commonVersion() int { return min(max(p.version, MinVersion), Version) }
+
+// awaitsVersion reports whether p's sync should stay open because p's announcement may still
+// arrive, and would make more kinds of items eligible.
+func (n *Node) awaitsVersion(p *peer) bool {
+	return p.version == 0 && n.now.Sub(p.syncSince) < versionPatience && n.cfg.State.Beyond(MinVersion)
+}
+
+// updateVersion records the version that p has announced. If items were withheld because of their
+// kind, all items are queued again.
+func (n *Node) updateVersion(p *peer) {
+	assumed := p.commonVersion()
+	if version, known := n.cfg.Announced(p.Node, p.Writer); known {
+		p.version = version
+	}
+	if p.commonVersion() > assumed && n.cfg.State.Beyond(assumed) {
+		p.queueAll(n.now)
+	}
+}

@@ -28,8 +28,19 @@ type View struct {
 	PhaseNote string // why the phase is what it is, for humans
 
 	IsHeldBack bool // package gossip keeps the node from joining, and PhaseNote has the cause
+	MetCluster bool // this node has founded a cluster, and has since received the roster of another one
 	AwaitsSync bool // a full sync is due or under way, which it can be in the phase Synced too
 	Load       Load
+
+	// Package gossip sets the following fields.
+	TooOld        []Outdated // the running nodes that are turned away, sorted by name; they need not be members
+	AwaitsUpgrade bool       // they may be this node's cluster, so it must not serve until they are upgraded or stopped
+}
+
+// Outdated is a running node that has announced less than MinVersion.
+type Outdated struct {
+	Node    string
+	Version int
 }
 
 // Member is an entry of the roster, and what this node knows about the link to it.
@@ -44,6 +55,7 @@ type Member struct {
 	RTT                time.Duration // smoothed; 0: unknown
 	Skew               time.Duration // the member's wall clock minus this node's, corrected by half the RTT
 	Version            int           // the announced Version, or 0 if none is known; package gossip remembers it while the member is down
+	IsTooOld           bool          // this run of the member has announced less than MinVersion, so it is never reached
 	NonVoter           bool          // this run of the member never votes
 	IsSyncing          bool          // this node is sending it all items, and that advances. Lag counts from the start of that
 }
@@ -51,7 +63,7 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		AwaitsSync: n.sync.needed, Load: n.load.Load,
+		MetCluster: n.metCluster, AwaitsSync: n.sync.needed, Load: n.load.Load,
 		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
@@ -61,6 +73,7 @@ func (n *Node) View() *View {
 			m.RTT = p.rtt
 			m.Skew = p.skew - n.cfg.WallAhead
 			m.Version = p.version
+			m.IsTooOld = n.isTooOld(e.Node, e.Writer)
 			m.IsSyncing = p.syncing && n.now.Sub(p.serving.advancedAt) <= catchUpTimeout
 			if since := p.waitingSince(); !since.IsZero() {
 				m.Lag = max(n.now.Sub(since), 1)
@@ -69,9 +82,6 @@ func (n *Node) View() *View {
 			m.ProvenAt = n.now
 			m.HeardAt = n.now
 			m.Version = Version
-		}
-		if m.NonVoter {
-			m.Version = max(m.Version, nonVotersSince)
 		}
 		v.Known = append(v.Known, m)
 		if m.State == Joined {

@@ -7,23 +7,13 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/testnet/seeds"
 )
-
-// demotingWorld has nodes that remove the vote of a silent member.
-func demotingWorld(t testing.TB, nodes int) *world {
-	w := newWorld(t, nodes)
-	for _, n := range w.nodes {
-		n.version = peerapi.DemotionSince
-	}
-	return w
-}
 
 func TestOnlyAnEvenNumberOfVotersDemotes(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, tc := range []struct{ nodes, dead, voters int }{{2, 1, 2}, {3, 1, 3}, {4, 1, 3}, {4, 3, 4}, {5, 2, 5}, {6, 2, 5}} {
-		w := demotingWorld(t, tc.nodes)
+		w := newWorld(t, tc.nodes)
 		for _, n := range w.nodes[tc.nodes-tc.dead:] {
 			n.asleep = true
 		}
@@ -36,18 +26,8 @@ func TestOnlyAnEvenNumberOfVotersDemotes(t *testing.T) {
 	}
 }
 
-func TestADemotionWaitsForOlderNodes(t *testing.T) {
-	w := demotingWorld(t, 4)
-	w.nodes[3].asleep, w.nodes[2].version = true, peerapi.DemotionSince-1
-	w.pass(time.Minute)
-	w.wantVoters("mixed versions", w.nodes[0], "n0", "n1", "n2", "n3")
-	w.nodes[2].version = peerapi.DemotionSince
-	w.pass(2 * testLease)
-	w.wantVoters("upgraded", w.nodes[0], "n0", "n1", "n2")
-}
-
 func TestADemotedMemberKeepsItsShareUntilItIsReplaced(t *testing.T) {
-	w := demotingWorld(t, 4)
+	w := newWorld(t, 4)
 	w.cut([]int{0, 1, 2}, []int{3})
 	w.pass(2 * testLease)
 	w.want("during the demotion", w.grows(crdt.Share, 40*time.Second), 30, 30, 30, 10)
@@ -85,13 +65,13 @@ func TestADemotionChangesNoReading(t *testing.T) {
 		w.wantVoters("healed", w.nodes[2], "n0", "n1", "n2", "n3")
 		return all
 	}
-	if with, without := play(demotingWorld(t, 4)), play(replacingWorld(t, 4)); !slices.Equal(with, without) {
+	if with, without := play(newWorld(t, 4)), play(newWorld(t, 4)); !slices.Equal(with, without) {
 		t.Errorf("got  %v\nwant %v", with, without)
 	}
 }
 
 func TestAVoterThatYieldsToADemotedMemberKeepsItsShare(t *testing.T) {
-	w := demotingWorld(t, 4)
+	w := newWorld(t, 4)
 	w.cut([]int{0, 1, 2}, []int{3})
 	w.pass(30 * time.Second)
 	w.cut([]int{0, 1, 3}, []int{2})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // A member that stays silent is replaced: it remains listed, but counts for nothing until it
@@ -194,7 +193,7 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if out := cmp.Or(voter, demoted); out != "" && candidate != "" {
 		return Change{Out: out, In: candidate}
 	}
-	if overdue != "" && r.hasSpareVoter(a) && a.allRun(peerapi.DemotionSince, peerapi.AssumeOlder) {
+	if overdue != "" && r.hasSpareVoter(a) {
 		return Change{Out: overdue}
 	}
 	return Change{Out: newcomer, In: added}
@@ -218,25 +217,12 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 	return now.Sub(p.missedAt) >= stableLeases*r.Lease
 }
 
-// canReplace reports whether members can be replaced: the cluster is small enough, and all members
-// that are not replaced yet run a release that supports it.
-func (a *Authority) canReplace() bool {
-	return a.Members <= maxReplacing && a.allRun(peerapi.ReplacementsSince, peerapi.AssumeOlder)
-}
-
-// allRun reports whether all members that are not replaced support a feature. A replaced member may
-// be dead, and is then never upgraded.
-func (a *Authority) allRun(since int, isOlder peerapi.Assumption) bool {
-	notReplaced := func(m gossip.Member) bool { return !a.IsReplaced(m.Node) }
-	return peerapi.AllSupport(a.view.Members[:a.Members], since, peerapi.Among(notReplaced, isOlder)) // none until this node is a member
-}
+// canReplace reports whether the cluster is small enough for members to be replaced.
+func (a *Authority) canReplace() bool { return a.Members <= maxReplacing }
 
 // CanGrantVotes reports whether a member without a vote can expect the voters to agree on giving it
-// one. That is false while a member runs a release without this agreement; a new member then gets a
-// vote only when no member is missing. A member counts as older only if its version is known.
-func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
-	return a.Majority && a.Members <= maxReplacing && a.allRun(peerapi.ReplacementsSince, peerapi.AssumeNewer(versionKnown))
-}
+// one. Otherwise it gets a vote only when no member is missing.
+func (a *Authority) CanGrantVotes() bool { return a.Majority && a.canReplace() }
 
 // rank returns the number of reachable voters that sort before this node. Those get the first
 // chance to propose.

@@ -11,24 +11,13 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// replacingWorld has nodes that replace dead members.
-func replacingWorld(t testing.TB, nodes int) *world {
-	w := newWorld(t, nodes)
-	for _, n := range w.nodes {
-		n.version = peerapi.ReplacementsSince
-	}
-	return w
-}
-
 // join adds a node that all members know.
 func (w *world) join() *node {
 	n := w.add(Saved{})
-	n.version = peerapi.ReplacementsSince
 	w.meet()
 	return n
 }
@@ -43,7 +32,7 @@ func (w *world) wantVoters(what string, n *node, want ...string) {
 
 func TestNewMembersReplaceDeadVotersOneForOne(t *testing.T) {
 	seeds.SkipSlow(t)
-	w := replacingWorld(t, 5)
+	w := newWorld(t, 5)
 	w.nodes[0].asleep, w.nodes[1].asleep = true, true
 	w.pass(time.Minute)
 	first := w.join()
@@ -63,7 +52,7 @@ func TestNewMembersReplaceDeadVotersOneForOne(t *testing.T) {
 }
 
 func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
-	w := replacingWorld(t, 3)
+	w := newWorld(t, 3)
 	w.join().asleep = true
 	w.join()
 	w.pass(15 * time.Second)
@@ -74,7 +63,7 @@ func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
 // second majority: half of the members, including the first by name.
 func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	for _, reached := range []time.Duration{0, testLease} {
-		w := replacingWorld(t, 3)
+		w := newWorld(t, 3)
 		w.cut([]int{1, 2}, []int{0})
 		w.pass(2 * testLease)
 		w.join()
@@ -96,7 +85,7 @@ func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 // of it.
 func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
 	for rounds := range 8 {
-		w := replacingWorld(t, 3)
+		w := newWorld(t, 3)
 		w.cut([]int{0}, []int{1, 2})
 		w.pass(2 * testLease)
 		w.join()
@@ -113,33 +102,23 @@ func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
 	}
 }
 
-func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
-	for what, hinder := range map[string]func(n *node, on bool){
-		"older release": func(n *node, on bool) {
-			n.version = map[bool]int{true: peerapi.ReplacementsSince - 1, false: peerapi.ReplacementsSince}[on]
-		},
-		"full disk": func(n *node, on bool) { n.diskFull = on },
-	} {
-		w := replacingWorld(t, 3)
-		w.nodes[2].asleep = true
-		hinder(w.nodes[1], true)
-		w.join()
-		w.pass(time.Minute)
-		w.wantVoters(what, w.nodes[0], "n0", "n1", "n2")
-		for _, known := range []bool{false, true} {
-			got := w.nodes[3].State.Load().CanGrantVotes(func(gossip.Member) bool { return known })
-			if got != (!known || what == "full disk") { // a node cannot know that a disk will stay full
-				t.Errorf("%s, versions known: %v: the new member expects a vote: %v", what, known, got)
-			}
-		}
-		hinder(w.nodes[1], false)
-		w.pass(15 * time.Second)
-		w.wantVoters(what+" fixed", w.nodes[0], "n0", "n1", "n3")
+func TestReplacementsWaitForDisks(t *testing.T) {
+	w := newWorld(t, 3)
+	w.nodes[2].asleep = true
+	w.nodes[1].diskFull = true
+	w.join()
+	w.pass(time.Minute)
+	w.wantVoters("full disk", w.nodes[0], "n0", "n1", "n2")
+	if !w.nodes[3].State.Load().CanGrantVotes() { // a node cannot know that a disk will stay full
+		t.Error("the new member expects no vote")
 	}
+	w.nodes[1].diskFull = false
+	w.pass(15 * time.Second)
+	w.wantVoters("repaired disk", w.nodes[0], "n0", "n1", "n3")
 }
 
 func TestABrokenLinkDoesNotKeepANewMemberFromVoting(t *testing.T) {
-	w := replacingWorld(t, 3)
+	w := newWorld(t, 3)
 	w.link = func(from, to string) bool { return from+to != "n0n2" && from+to != "n2n0" }
 	w.pass(2 * testLease)
 	w.join()
@@ -148,7 +127,7 @@ func TestABrokenLinkDoesNotKeepANewMemberFromVoting(t *testing.T) {
 }
 
 func TestAMinorityCannotPromoteItself(t *testing.T) {
-	w := replacingWorld(t, 3)
+	w := newWorld(t, 3)
 	w.nodes[1].asleep, w.nodes[2].asleep = true, true
 	for range 4 {
 		w.join()
@@ -163,7 +142,7 @@ func TestAMinorityCannotPromoteItself(t *testing.T) {
 func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	seeds.SkipSlow(t)
 	for rounds := range 8 {
-		w := replacingWorld(t, 3)
+		w := newWorld(t, 3)
 		w.cut([]int{1, 2}, []int{0}) // new nodes join the first side
 		w.pass(2 * testLease)
 		w.join()
@@ -187,7 +166,7 @@ func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 // of the old voters, but must not act as one, because n1 and n3 may have committed the change. The
 // test uses full disks to keep the change from being committed.
 func TestAPendingReplacementNeedsAMajorityOfTheNewVotersToo(t *testing.T) {
-	w := replacingWorld(t, 3)
+	w := newWorld(t, 3)
 	w.cut([]int{1, 2}, []int{0})
 	w.pass(2 * testLease)
 	w.join()
@@ -239,7 +218,7 @@ func (h *history) step() {
 
 func (h *history) addNode() {
 	seed, n := h.nodes[h.random.IntN(len(h.nodes))], h.add(Saved{})
-	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), peerapi.DemotionSince
+	n.name = fmt.Sprintf("%08x", h.random.Uint32())
 	h.side[n.name], n.sees = h.side[seed.name], append(slices.Clone(seed.sees), n)
 	slices.SortFunc(n.sees, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
 	seed.sees = n.sees
@@ -282,7 +261,7 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 	}
 	for i := range histories {
 		seed := 110 + i // with seed 111, only one side learns of new votes, and more nodes join the other
-		h := &history{demotingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
+		h := &history{newWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
 		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
 		for range 8 {
 			h.repartition()

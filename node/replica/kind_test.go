@@ -30,9 +30,8 @@ func TestReplacedKindGoesToOlderPeersOnly(t *testing.T) {
 	r := withKinds(Kind{ID: 3, Since: 2, Until: 3})
 	for version, want := range []bool{false, false, true, false, false} {
 		payload, _ := r.Pack(nil, []uint32{1}, 1000, version)
-		sums := []uint64{0}
-		if err := r.Audit(r.AuditPoint(nil), sums, version); err != nil || (len(payload) > 0) != want || (sums[0] != 0) != want {
-			t.Errorf("version %d: payload %q, audit %v, %v", version, payload, sums, err)
+		if states := audited(t, r, version); (len(payload) > 0) != want || (len(states) > 0) != want {
+			t.Errorf("version %d: payload %q, audit %v", version, payload, states)
 		}
 	}
 	if ids, err := r.Unpack([]byte("\x03\x01d"), nil); err != nil || len(ids) != 1 {

@@ -67,9 +67,8 @@ func TestALaterVersionHasOneKindMore(t *testing.T) {
 	if covered != len(ids) || strings.Contains(string(payload), "B") || !later.Beyond(gossip.Version) || now.Beyond(0) {
 		t.Errorf("%q covers %d of %d items", payload, covered, len(ids))
 	}
-	point, ours, theirs := now.AuditPoint(nil), make([]uint64, 4), make([]uint64, 4)
-	if err := errors.Join(now.Audit(point, ours, gossip.Version), of("a", "B").Audit(point, theirs, gossip.Version)); err != nil || !slices.Equal(ours, theirs) {
-		t.Errorf("the audit finds differences: %v, %v, %v", ours, theirs, err)
+	if ours, theirs := audited(t, now, gossip.Version), audited(t, of("a", "B"), gossip.Version); !slices.Equal(ours, theirs) {
+		t.Errorf("the audit finds differences: %v, %v", ours, theirs)
 	}
 	whole, _ := later.Pack(nil, []uint32{3<<defaultBits - 1<<defaultBits | 1, 1}, 1000, gossip.Version+1)
 	if learnt, err := now.Unpack(whole, nil); err != nil || len(learnt) != 1 || len(now.got(0)) != 1 {
@@ -92,4 +91,13 @@ func TestPackCoversMoreItemsThanOneRun(t *testing.T) {
 	if _, err := r.Unpack(payload, nil); err != nil || covered != len(ids) || len(strings.Join(r.got(0), "")) != len(ids) {
 		t.Errorf("%d bytes cover %d of %d items (%v)", len(payload), covered, len(ids), err)
 	}
+}
+
+// audited returns the hashes of the items that are compared with a peer of a version.
+func audited(t *testing.T, r *Replica, version int) (states []uint64) {
+	t.Helper()
+	if err := r.AuditItems(r.AuditPoint(nil), version, func(_ uint32, _, state uint64) { states = append(states, state) }); err != nil {
+		t.Fatal(err)
+	}
+	return states
 }

@@ -14,7 +14,7 @@ type Data uint8
 
 // The values of Data.
 const (
-	Loading  Data = iota // it is reading its disk; or it has no data of its own, and a store or a peer is delivering it
+	Loading  Data = iota // it is reading its disk; or it has no data of its own, and a store or a peer is delivering it; or its cluster is too old
 	Stalled              // its disk or a reachable member has data that it lacks, but nothing arrives
 	NoSource             // it has no data of its own, and cannot reach the stores or members that may have some
 	HasData              // its disk had a complete copy, or a source has finished
@@ -47,6 +47,7 @@ type Others struct {
 	HasSynced   bool            // the node is a member, and no sync is due
 	AwaitsSync  bool            // a sync is due that brings changes which the node has missed
 	HasMajority bool
+	AreTooOld   bool // its cluster runs a release that it turns away, and has the data
 	ReachesAll  bool // it reaches a majority and all members that have not been replaced
 }
 
@@ -73,7 +74,7 @@ func (m *Machine) Load(s Stored, p Others) {
 	switch {
 	case s.IsDiskStuck:
 		m.status.data = Stalled
-	case s.ReadsDisk:
+	case s.ReadsDisk, p.AreTooOld:
 		m.status.data = Loading
 	case m.status.isComplete, hasReadAll:
 		m.status.data = HasData

@@ -46,7 +46,6 @@ func TestTransitionsOfTheStart(t *testing.T) {
 		"a strict voter":                 {AwaitingVote, Progress{Conditions: strictVoter, Prospects: Prospects{HasStrictVote: true}}, VoteSettled, 1},
 		"a non-voter":                    {AwaitingVote, Progress{Conditions: Conditions{Majority: true, NeverVotes: true}}, VoteSettled, 1},
 		"an older release grants none":   {AwaitingVote, Progress{Conditions: newcomer}, VoteSettled, 3},
-		"a release stays unknown":        {AwaitingVote, Progress{Conditions: newcomer, Prospects: Prospects{MayGetVote: true}}, VoteSettled, 12},
 		"strict limits have no leader":   {AwaitingVote, Progress{Conditions: strictVoter, Prospects: Prospects{CanGetVote: true}}, VoteSettled, 3},
 		"no limit needs a majority":      {AwaitingVote, Progress{Conditions: Conditions{HasVote: true}}, VoteSettled, 3},
 		"the vote does not come":         {AwaitingVote, Progress{Conditions: newcomer, Prospects: Prospects{CanGetVote: true}}, VoteTimedOut, 61},

@@ -8,10 +8,7 @@ import "time"
 
 // Prospects says whether a node in AwaitingVote can get its votes.
 type Prospects struct {
-	CanGetVote bool // the cluster has a majority, and all its members can grant votes
-	// MayGetVote is CanGetVote, apart from members of an unknown release. Only a peer can report
-	// the release of a dead member, which takes a moment.
-	MayGetVote bool
+	CanGetVote bool // the cluster has a majority, and can grant votes
 
 	HasStrictVote    bool
 	CanGetStrictVote bool // the node reaches a leader, or takes part in founding the log
@@ -36,7 +33,7 @@ func (m *Machine) awaitVote(now time.Time, p Progress) Transition {
 	}
 	waited := now.Sub(m.waitBegan)
 	votes := p.Majority && p.HasVote
-	isPossible := p.CanGetVote || p.MayGetVote && waited <= 3*m.Lease
+	isPossible := p.CanGetVote
 	if votes {
 		isPossible = p.CanGetStrictVote
 	}

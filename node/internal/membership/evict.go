@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -94,27 +93,15 @@ func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
 	}
 }
 
-// evict removes an unreachable member in a way that lets it return with its data. Older releases do
-// not support that, so while one is running, evict removes the member for good with Gossip.Forget.
+// evict removes an unreachable member in a way that lets it return with its data.
 func (s *Service) evict(v *gossip.View, node string) error {
-	a, absentSince := s.Refill.State.Load(), s.Limiter.Now()
-	if !allEvict(v.Members, s.Gossip.VersionKnown, a.HasLinkTo) {
-		return s.Gossip.Forget(node)
-	}
+	absentSince := s.Limiter.Now()
 	for _, m := range v.Members {
 		if m.Node == node {
 			absentSince = absentSince.Add(-s.silent[m.Writer])
 		}
 	}
 	return s.Gossip.Evict(node, absentSince)
-}
-
-// allEvict reports whether no running member is too old for evictions. Dead members are never
-// upgraded, so they do not count. Neither does a member that is still joining, because a removal
-// for good cannot be undone.
-func allEvict(members []gossip.Member, known func(gossip.Member) bool, isRunning func(node string) bool) bool {
-	running := func(m gossip.Member) bool { return isRunning(m.Node) }
-	return peerapi.AllSupport(members, peerapi.EvictionSince, peerapi.Among(running, peerapi.AssumeNewer(known)))
 }
 
 // Rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data

@@ -43,11 +43,10 @@ func (s *Service) Stay(ctx context.Context) {
 }
 
 // isNeeded reports whether this node has to keep its vote, because fewer than gossip.voters other
-// voters keep running. During an upgrade or a rollback it does not, because older releases rely on
-// nodes that leave.
+// voters keep running.
 func (s *Service) isNeeded(ctx context.Context) bool {
 	wanted := s.Voters()
-	if wanted < minKeptVoters || s.reachesOlder() {
+	if wanted < minKeptVoters {
 		return false
 	}
 	running, _ := s.askVoters(ctx)
@@ -89,20 +88,17 @@ func (s *Service) askVoters(ctx context.Context) (int, int) {
 	var running, silent atomic.Int32
 	var asking sync.WaitGroup
 	for _, m := range s.Gossip.View().Members {
-		switch {
-		case m.Node == s.Settings.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node):
-		case !peerapi.Supports(m, peerapi.IsStoppingSince, peerapi.AssumeOlder):
-			running.Add(1)
-		default:
-			asking.Go(func() {
-				response, err := s.Gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
-				if _, listed := peerapi.MemberByWriter(s.Gossip.View(), m.Writer); err != nil && listed {
-					silent.Add(1)
-				} else if err == nil && len(response) == 0 {
-					running.Add(1)
-				}
-			})
+		if m.Node == s.Settings.Node || !a.HasVote(m.Node) || !a.Reaches(m.Node) {
+			continue
 		}
+		asking.Go(func() {
+			response, err := s.Gossip.Call(ctx, m, peerapi.MethodIsStopping, nil)
+			if _, listed := peerapi.MemberByWriter(s.Gossip.View(), m.Writer); err != nil && listed {
+				silent.Add(1)
+			} else if err == nil && len(response) == 0 {
+				running.Add(1)
+			}
+		})
 	}
 	asking.Wait()
 	return int(running.Load()), int(silent.Load())
@@ -137,7 +133,7 @@ func (s *Service) announceStop(ctx context.Context) {
 	defer cancel()
 	var telling sync.WaitGroup
 	for _, m := range s.Gossip.View().Members {
-		if m.Node != s.Settings.Node && peerapi.Supports(m, peerapi.VotersSince, peerapi.AssumeOlder) && a.HasLinkTo(m.Node) {
+		if m.Node != s.Settings.Node && a.HasLinkTo(m.Node) {
 			telling.Go(func() { _, _ = s.Gossip.Call(ctx, m, peerapi.MethodStopped, request) })
 		}
 	}

@@ -42,23 +42,20 @@ type Service struct {
 	inMajorityAt atomic.Int64 // Unix ms at which this node last had a majority, or else when its previous run ended; 0: unknown
 
 	// Tick owns the rest.
-	looked       time.Time                // when it last looked for silent members
-	silent       map[uint64]time.Duration // how long members have been silent, by writer
-	votersAdvice votersAdvice
+	looked     time.Time                // when it last looked for silent members
+	silent     map[uint64]time.Duration // how long members have been silent, by writer
+	hasAdvised bool                     // see adviseVoters
 }
 
 // Open is called before the first Tick. endedMS is when the previous run ended, in Unix
 // milliseconds, or 0.
-func (s *Service) Open(endedMS int64, wasMember bool) {
+func (s *Service) Open(endedMS int64) {
 	s.inMajorityAt.Store(endedMS)
-	if wasMember {
-		s.votersAdvice.delay = time.Minute
-	}
 }
 
 // Tick follows each tick of the refill clock. before is the state of the previous one.
 func (s *Service) Tick(now time.Time, v *gossip.View, before *refill.Authority) {
-	s.adviseVoters(now)
+	s.adviseVoters()
 	s.forgetSilent(now, v)
 	s.followVotes(v, before)
 }

@@ -49,25 +49,33 @@ func Mend(t testing.TB, from, to *replica.Replica) (learnt int) {
 	t.Helper()
 	from.Refill.Local.Add(int64(time.Hour))
 	to.Refill.Local.Add(int64(time.Hour))
-	point, ours, theirs := from.AuditPoint(nil), make([]uint64, 64), make([]uint64, 64)
-	if err := errors.Join(from.Audit(point, ours, gossip.Version), to.Audit(point, theirs, gossip.Version)); err != nil || slices.Max(ours) == 0 {
+	point := from.AuditPoint(nil)
+	theirs := map[[2]uint64]bool{}
+	var ids []uint32
+	audited := 0
+	err := errors.Join(
+		to.AuditItems(point, gossip.Version, func(_ uint32, name, state uint64) { theirs[[2]uint64{name, state}] = true }),
+		from.AuditItems(point, gossip.Version, func(id uint32, name, state uint64) {
+			if state == 0 {
+				return
+			}
+			audited++
+			if !theirs[[2]uint64{name, state}] {
+				ids = append(ids, id)
+			}
+		}))
+	if err != nil || audited == 0 {
 		t.Fatal("nothing was audited: ", err)
 	}
-	for i := range ours {
-		if ours[i] != theirs[i] {
-			ids, err := from.AuditRange(point, i, len(ours), nil, gossip.Version)
-			if err != nil {
-				t.Fatal(err)
-			}
-			payload, _ := from.Pack(nil, ids, 1<<20, gossip.Version)
-			news, err := to.Unpack(payload, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			learnt += len(news)
-		}
+	if len(ids) == 0 {
+		return 0
 	}
-	return learnt
+	payload, _ := from.Pack(nil, ids, 1<<20, gossip.Version)
+	news, err := to.Unpack(payload, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(news)
 }
 
 // Stored is the batches of each segment.

@@ -106,10 +106,9 @@ func (s *Service) recordsSince() time.Time {
 	return time.Unix((from+999)/1000, 0).UTC()
 }
 
-// ask fetches a member's rows. It returns nil if the member does not respond, or runs a version
-// without that call.
+// ask fetches a member's rows. It returns nil if the member does not respond.
 func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
-	if !peerapi.Supports(m, peerapi.DenialsSince, peerapi.AssumeOlder) || !s.cfg.Reaches(m.Node) {
+	if !s.cfg.Reaches(m.Node) {
 		return nil
 	}
 	request, err := msgpack.Marshal(&q)

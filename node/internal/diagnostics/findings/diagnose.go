@@ -70,6 +70,7 @@ func diagnose(s *State) []finding {
 		d.add(s.resuming())
 	default:
 		d.checkJoins()
+		d.checkTooOld()
 		if isStarted {
 			d.checkMembers()
 			d.checkVoters()

@@ -30,7 +30,8 @@ func (s *State) brokenLinks() []Link {
 	return slices.DeleteFunc(slices.Clone(s.Broken), func(l Link) bool {
 		from, to := s.member(l.From), s.member(l.To)
 		mayBeGone := l.Fault == NoUDP && (from.NeverVotes || to.NeverVotes)
-		return !from.Linked || !to.Linked || mayBeGone
+		isTurnedAway := s.isTooOld(l.From) || s.isTooOld(l.To)
+		return !from.Linked || !to.Linked || mayBeGone || isTurnedAway
 	})
 }
 

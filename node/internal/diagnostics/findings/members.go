@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 )
 
@@ -103,4 +104,21 @@ func (d *diagnosis) checkReleases() {
 		id: "older_release", severity: info, after: settling,
 		problem: "older release on %s", action: "upgrade these nodes before you use settings that their release does not support",
 	})
+}
+
+// checkTooOld names the nodes that are turned away. A node that waits for them says so in not_ready.
+func (d *diagnosis) checkTooOld() {
+	if len(d.TooOld) == 0 || d.WaitsFor == lifecycle.Admission {
+		return
+	}
+	f := finding{id: "release_too_old", severity: warning, isLogged: true}
+	f.problem, f.action = gossip.DescribeOutdated(d.TooOld)
+	for _, o := range d.TooOld {
+		f.nodes = append(f.nodes, o.Node)
+	}
+	d.add(f)
+}
+
+func (s *State) isTooOld(node string) bool {
+	return slices.ContainsFunc(s.TooOld, func(o gossip.Outdated) bool { return o.Node == node })
 }

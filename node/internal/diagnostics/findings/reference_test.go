@@ -50,6 +50,7 @@ var meanings = map[string]string{
 	"not_joined":           "Members are lacking, and a join address is silent.",
 	"not_ready":            "This node is starting or stopping. More severe if it cannot join or apply the cluster's limits.",
 	"older_release":        "Some members run an older release.",
+	"release_too_old":      "A running node is turned away, because it runs a release before the previous one.",
 	"only_member":          "This node is alone despite its join list.",
 	"other_key":            "A member uses a different gossip key.",
 	"paused":               "This process was suspended, and is reconnecting.",

@@ -50,6 +50,7 @@ type State struct {
 	WantedVoters int      // gossip.voters, or 0
 	Join         []string // the join list
 	OtherKey     []string // the nodes that use a different gossip key
+	TooOld       []gossip.Outdated
 
 	Cluster   string
 	Advertise string // as configured

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -80,12 +79,11 @@ func (s *Service) ask(ctx context.Context, m gossip.Member) response {
 	if s.Stopped(m.Node) {
 		return response{member: m, failure: stopped}
 	}
+	if m.IsTooOld {
+		return response{member: m, failure: olderRelease}
+	}
 	r := response{member: m}
-	body, err := s.Call(ctx, m, peerapi.MethodFindings, nil)
-	switch {
-	case err != nil && strings.Contains(err.Error(), "unknown method"): // the words of released nodes, which may have this gossip version
-		r.failure = olderRelease
-	case err != nil || json.Unmarshal(body, &r) != nil:
+	if body, err := s.Call(ctx, m, peerapi.MethodFindings, nil); err != nil || json.Unmarshal(body, &r) != nil {
 		r.failure = noResponse
 	}
 	return r

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,13 +19,10 @@ func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
 		s := &Service{
 			Node: "self", Findings: func() []api.Finding { return nil }, Stopped: func(node string) bool { return node == "off" },
 			Members: func() []gossip.Member {
-				return []gossip.Member{{Node: "hung"}, {Node: "off"}, {Node: "old"}, {Node: "self"}}
+				return []gossip.Member{{Node: "hung"}, {Node: "off"}, {Node: "old", IsTooOld: true}, {Node: "self"}}
 			},
-			Call: func(ctx context.Context, to gossip.Member, _ gossip.Method, _ []byte) ([]byte, error) {
+			Call: func(ctx context.Context, _ gossip.Member, _ gossip.Method, _ []byte) ([]byte, error) {
 				calls.Add(1)
-				if to.Node == "old" {
-					return nil, errors.New("gossip: old: unknown method 35")
-				}
 				<-ctx.Done()
 				return nil, ctx.Err()
 			},
@@ -41,7 +37,7 @@ func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
 		if r.Verdict != "incomplete" || !slices.Equal(r.Missing, []Missing{{"hung", noResponse}, {"off", stopped}, {"old", olderRelease}}) {
 			t.Errorf("got %+v", r)
 		}
-		if calls.Load() != 2 || time.Since(began) != askWithin {
+		if calls.Load() != 1 || time.Since(began) != askWithin {
 			t.Errorf("%d calls took %v", calls.Load(), time.Since(began))
 		}
 	})

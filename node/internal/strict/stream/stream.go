@@ -104,7 +104,7 @@ func (t *Transport) Bytes() (sent, received uint64) { return t.sent.Load(), t.re
 
 func (t *Transport) member(writer uint64) (gossip.Member, bool) {
 	members := t.cfg.Gossip.View().Members
-	i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Writer == writer })
+	i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Writer == writer && !m.IsTooOld })
 	if i < 0 {
 		return gossip.Member{}, false
 	}
