@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/openclaw/edge/crdt/wire"
 )
 
@@ -45,34 +43,13 @@ func (c *Customer) Holds(o *Customer) bool {
 // happens when a customer is changed concurrently, for example on both sides of a partition.
 func (c *Customer) Overrules(o *Customer) bool { return c.Holds(o) && c.Replaces < o.At }
 
-// A batch of customers:
+// A batch of customers, which is only read from stores:
 //
 //	┌────────┬─ entries, to the end ──────────────────────┐
 //	│ format │ array of 5                                 │
 //	│ uint 6 │  name  plan  blocked  at  replaces         │
 //	└────────┴────────────────────────────────────────────┘
 const customersFormat = 6
-
-// CustomerPacker builds batches of customers. The zero value is ready.
-type CustomerPacker struct{ batch wire.Packer[string, Writer] }
-
-// Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it
-// unchanged and returns false. The first customer of a batch is always added.
-func (p *CustomerPacker) Add(c *Customer, max int) bool {
-	return p.batch.Add(max-1, func(e *msgpack.Encoder) {
-		e.EncodeArrayLen(5)
-		e.EncodeString(c.Name)
-		e.EncodeString(c.Plan)
-		e.EncodeString(c.Blocked)
-		e.EncodeUint(uint64(c.At))
-		e.EncodeUint(uint64(c.Replaces))
-	})
-}
-
-// Take appends the batch to dst, if it is not empty, and begins a new one.
-func (p *CustomerPacker) Take(dst []byte) []byte {
-	return p.batch.Take(dst, func(e *msgpack.Encoder) { e.EncodeUint(customersFormat) })
-}
 
 // EachCustomer calls the callback for every customer in a batch. It stops at the first invalid
 // entry and returns an error.

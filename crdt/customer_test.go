@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/vmihailenco/msgpack/v5"
+
 	"github.com/openclaw/edge/crdt/wire"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/values"
@@ -61,13 +63,34 @@ func TestTwoChangesAtOnceAreNoticed(t *testing.T) {
 	}
 }
 
+// customerPacker builds batches of customers. The zero value is ready.
+type customerPacker struct{ batch wire.Packer[string, Writer] }
+
+// Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it
+// unchanged and returns false. The first customer of a batch is always added.
+func (p *customerPacker) Add(c *Customer, max int) bool {
+	return p.batch.Add(max-1, func(e *msgpack.Encoder) {
+		e.EncodeArrayLen(5)
+		e.EncodeString(c.Name)
+		e.EncodeString(c.Plan)
+		e.EncodeString(c.Blocked)
+		e.EncodeUint(uint64(c.At))
+		e.EncodeUint(uint64(c.Replaces))
+	})
+}
+
+// Take appends the batch to dst, if it is not empty, and begins a new one.
+func (p *customerPacker) Take(dst []byte) []byte {
+	return p.batch.Take(dst, func(e *msgpack.Encoder) { e.EncodeUint(customersFormat) })
+}
+
 func customers(t testing.TB, batch []byte) (all []Customer, err error) {
 	err = EachCustomer(batch, func(c Customer) { all = append(all, c) })
 	return all, err
 }
 
 func TestCustomersOnTheWire(t *testing.T) {
-	var p CustomerPacker
+	var p customerPacker
 	all := []Customer{{Name: "org=acme", Plan: "scale", At: 7 << StampBits}, {Name: "org=b|ö", Blocked: "unpaid", At: 9 << StampBits, Replaces: 8}}
 	for i := range all {
 		if !p.Add(&all[i], 1000) {
@@ -95,7 +118,7 @@ func FuzzCustomers(f *testing.F) {
 			}
 			return
 		}
-		var p CustomerPacker
+		var p customerPacker
 		for i := range all {
 			p.Add(&all[i], 1<<30)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/replica/replicatest"
-	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist/segment"
 )
 
@@ -31,7 +30,7 @@ func TestAnUnreadableSegmentIsRefused(t *testing.T) {
 	n := quietNode(t)
 	n.Take("bench", "alice", 10)
 	g := newSegments(n)
-	good := replicatest.Store(t, g)[2*plan.Segments+2*reserve.Segments+n.Find("bench").Segment("alice")][0]
+	good := replicatest.Store(t, g)[plan.Segments+n.Find("bench").Segment("alice")][0]
 	clock := g.Clock()
 	for what, s := range map[string]*segment.Segment{
 		"no clock":      {Payload: good},

@@ -1,11 +1,14 @@
 package plan
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
@@ -33,7 +36,7 @@ func (n *node) pass(d time.Duration) {
 }
 
 func TestABlockThatEndsFreesItsRow(t *testing.T) {
-	n := newRecordsNode()
+	n := newNode()
 	n.most = 3 * endsPerLock
 	for i := range n.most {
 		n.block(t, fmt.Sprint("a", i), "abuse", time.Hour)
@@ -71,17 +74,21 @@ func TestABlockThatEndsFreesItsRow(t *testing.T) {
 }
 
 func TestOlderCopiesDoNotReviveABlockThatHasEnded(t *testing.T) {
-	a, b, older := newRecordsNode(), newRecordsNode(), newNode()
+	a, b, older := newNode(), newNode(), newNode()
 	clock := a.config.Refill.AppendStored(nil)
 	a.block(t, "x", "for good", 0)
 	permanent := replicatest.Store(t, replica.NewSegments(a.config))
 	a.block(t, "x", "briefly", time.Hour)
-	legacy, _ := a.Values().Pack(nil, []uint32{1}, 1000)
+	account := a.Account("ip", "x")
+	var legacy bytes.Buffer // format 6, which has no block with an expiry
+	if err := msgpack.NewEncoder(&legacy).EncodeMulti(6, []any{account.Name, "", "", uint64(account.Block.At), 0}); err != nil {
+		t.Fatal(err)
+	}
 	b.pass(2 * time.Hour)
 	replicatest.Sync(t, a.Replica, b.Replica)
 	permanent.Restore(t, replica.NewSegments(b.config), clock, b.now)
 	for _, n := range []*node{a, b, older} {
-		if err := n.Values().Join(legacy, func(uint32) {}); err != nil {
+		if err := LoadLegacy(n.Customers, legacy.Bytes()); err != nil {
 			t.Fatal(err)
 		}
 		if got := n.Of("ip", "x").Blocked; got != (n == a) || n.log.Len() > 0 {
@@ -99,7 +106,7 @@ func TestNetworkBlocksAgreeWithALinearSearch(t *testing.T) {
 		}
 		return netip.AddrFrom16([16]byte{10, byte(r.IntN(4)), 7: byte(r.IntN(4))})
 	}
-	n, ends := newRecordsNode(), map[netip.Prefix]time.Time{}
+	n, ends := newNode(), map[netip.Prefix]time.Time{}
 	for step := range 5000 {
 		a := random()
 		network := netip.PrefixFrom(a, []int{8, 15, 16, 31, min(63, a.BitLen()-2)}[r.IntN(5)]).Masked()
@@ -146,7 +153,7 @@ func TestNetworkBlocksAgreeWithALinearSearch(t *testing.T) {
 
 // withNetworks blocks networks of 17 prefix lengths below 128.0.0.0.
 func withNetworks(t testing.TB, count int) *node {
-	n, r := newRecordsNode(), rand.New(rand.NewPCG(1, 2))
+	n, r := newNode(), rand.New(rand.NewPCG(1, 2))
 	for n.Len().Customers < count {
 		a := netip.AddrFrom4([4]byte{byte(r.IntN(128)), byte(r.Int()), byte(r.Int()), byte(r.Int())})
 		n.block(t, netip.PrefixFrom(a, 15+r.IntN(17)).Masked().String(), "abuse", time.Hour)

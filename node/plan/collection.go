@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
-	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
 // Segments is the number of segments into which customers are divided in the stores, by a hash of
@@ -20,9 +19,6 @@ const (
 )
 
 func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 - segmentBits)) }
-
-// RecordsSince is the first gossip.Version that supports Records.
-const RecordsSince = peerapi.RecordsSince
 
 // The ID of an item in Records combines the kind of the record with its row in the table of that
 // kind. Erasures have the lowest IDs, so that a syncing node receives them before the records that
@@ -51,13 +47,6 @@ func (c *Customers) Records() *Records { return &Records{c: c} }
 // touch marks an item as changed, so that it is sent to peers. Caller holds the lock.
 func (c *Customers) touch(item uint32) {
 	c.dirty[item>>rowBits].Add(item & (1<<rowBits - 1))
-}
-
-// touchAccount marks an account as changed in both Records and Values, the collection in the legacy
-// format, so that older peers receive it too.
-func (c *Customers) touchAccount(row uint32) {
-	c.touch(itemOf(accountItem, row))
-	c.table.Touch(row)
 }
 
 // entry is a record together with its metadata from the table. Record is nil if the item ID is not
@@ -186,7 +175,6 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 	switch in := record.(type) {
 	case *ledger.Account:
 		if row := c.mergeAccount(in); row != 0 {
-			c.table.Touch(row) // this node may be an older node's only source for the change
 			item, changed = itemOf(accountItem, row), true
 		}
 	case *ledger.Grant:
@@ -209,8 +197,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 	erasedAt := c.erasedAt(whos[:]...)
 	stored := segment(in.Name)
 	if renamed := erasedAt > 0 && c.dropArrivingSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
-		c.changed.Or(1 << stored) // a store may still hold the erased data, so save the segment again
-		c.recorded.Or(1 << stored)
+		c.recorded.Or(1 << stored) // a store may still hold the erased data, so save the segment again
 	}
 	var a ledger.Account
 	wasSet, isSet := false, c.isSetNow(*in)
@@ -262,8 +249,8 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		case *ledger.Account:
 			record.DropTombstones(expired) // record is a copy, so this does not change the table
 
-			// Leave these fields out of the hash, because older releases drop them and would
-			// compute a different one.
+			// Leave these fields out of the hash, as every node must: copies of an account
+			// may differ in them.
 			record.Literal, record.IsHash = false, false
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:

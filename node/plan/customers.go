@@ -12,7 +12,7 @@
 //	grantlist.go   listing the top-ups of one bucket
 //	erase.go       erasures, and the expiry of tombstones and top-ups
 //	collection.go  all records, as peers and stores see them
-//	legacy.go      plans and blocks, as older nodes see them
+//	legacy.go      reading plans and blocks in the legacy format
 package plan
 
 import (
@@ -34,7 +34,6 @@ import (
 type Customers struct {
 	Config
 	changes      atomic.Uint32 // see Changes
-	changed      atomic.Uint64 // bit set of the changed segments of Values
 	recorded     atomic.Uint64 // bit set of the changed segments of Records
 	hasErased    atomic.Bool
 	erasureCount atomic.Uint64 // counts the tombstones that have arrived or changed
@@ -45,7 +44,7 @@ type Customers struct {
 
 	lengths atomic.Pointer[[]keyLengths] // see BlockedLengths
 
-	table     items.Table[customer] // its lock also guards the fields below; its Touch marks changes for Values
+	table     items.Table[customer] // its lock also guards the fields below
 	rows      map[ledger.Who]uint32
 	former    map[uint32][]ledger.Who // by row of table: the earlier identities of a renamed account, which still find it
 	free      []uint32                // unused indexes in table, for reuse
@@ -95,15 +94,16 @@ const maxPlans = 1 << 12 // the maximum number of distinct plan names in the lif
 
 // customer is an account's entry in the table. An unused entry has an empty Name.
 type customer struct {
-	crdt.Customer // see ledger.Account.Legacy; but Blocked is also set for a block with an expiry
-	stamps        [2]struct{ at, replaces crdt.Stamp }
-	overrides     *[]ledger.Override // nil for most accounts
-	changed       int64              // the time of the last change, from Config.Local
-	terms         *terms             // nil for most accounts
-	plan          uint16
-	segment       uint8
-	literal       bool
-	isHash        bool
+	Name, Plan string
+	Blocked    string // also set if the block has expired
+	stamps     [2]struct{ at, replaces crdt.Stamp }
+	overrides  *[]ledger.Override // nil for most accounts
+	changed    int64              // the time of the last change, from Config.Local
+	terms      *terms             // nil for most accounts
+	plan       uint16
+	segment    uint8
+	literal    bool
+	isHash     bool
 }
 
 // terms is the additional state of an account that has an expiry, or blocks a network. See
@@ -114,16 +114,6 @@ type terms struct {
 	asOf         crdt.Stamp // overrides that expire at or before this time count as expired
 	next         crdt.Stamp // the first expiry after asOf; 0: none
 	index        int        // the index in the heap Customers.temporary; valid while next is not 0
-}
-
-// legacy returns the customer as older nodes keep it.
-func (e *customer) legacy() *crdt.Customer {
-	if e.terms == nil {
-		return &e.Customer
-	}
-	c := e.Customer
-	c.Blocked = e.terms.Legacy(c.Blocked)
-	return &c
 }
 
 // account returns the entry as the record that is replicated. That record still includes a block or
@@ -198,7 +188,10 @@ func (c *Customers) put(row uint32, a *ledger.Account) uint32 {
 		}
 	}
 	c.release(e)
-	*e = customer{Customer: a.Legacy(), changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name), literal: a.Literal, isHash: a.IsHash}
+	*e = customer{
+		Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Value,
+		changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name), literal: a.Literal, isHash: a.IsHash,
+	}
 	for i, r := range [...]ledger.Register{a.Plan, a.Block} {
 		e.stamps[i].at, e.stamps[i].replaces = r.At, r.Replaces
 	}
@@ -208,12 +201,11 @@ func (c *Customers) put(row uint32, a *ledger.Account) uint32 {
 	if overrides := a.Overrides; len(overrides) > 0 {
 		e.overrides = &overrides
 	}
-	e.Blocked = a.Block.Value
 	if a.Block.Terms != (ledger.Terms{}) || a.LastEnd() != 0 {
 		e.terms = &terms{Terms: a.Block.Terms}
 	}
 	c.enter(e)
-	c.noteAccount(e)
+	c.note(e.segment)
 	return row
 }
 
@@ -254,13 +246,8 @@ func identities(name string) [2]ledger.Who {
 func (c *Customers) release(e *customer) {
 	c.leave(e)
 	if e.Name != "" {
-		c.noteAccount(e)
+		c.note(e.segment)
 	}
-}
-
-func (c *Customers) noteAccount(e *customer) {
-	c.changed.Or(1 << e.segment)
-	c.note(e.segment)
 }
 
 // note marks a snapshot segment of Records as changed, and invalidates cached lookups. It must be

@@ -65,18 +65,18 @@ func (n *node) describe() string {
 
 func TestOnlyWritesAfterTheLastErasureCountInAnyMergeOrder(t *testing.T) {
 	for seed := range uint64(300) {
-		random, want := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()
+		random, want := rand.New(rand.NewPCG(seed, 0)), newNode()
 		var history []ledger.Record
 		for i := range 8 {
 			at := crdt.StampAt(want.now.Add(time.Duration(i-8) * time.Second))
 			if random.IntN(5) == 0 {
-				history, want = append(history, &ledger.Erasure{Who: ledger.WhoIs("org", "acme"), At: at}), newRecordsNode()
+				history, want = append(history, &ledger.Erasure{Who: ledger.WhoIs("org", "acme"), At: at}), newNode()
 				continue
 			}
 			history = append(history, randomWrite(random, at))
 			want.receive(t, random, history[i])
 		}
-		nodes := []*node{newRecordsNode(), newRecordsNode(), newRecordsNode()}
+		nodes := []*node{newNode(), newNode(), newNode()}
 		for _, i := range random.Perm(2 * len(history)) {
 			to := random.IntN(3)
 			nodes[to].receive(t, random, history[i/2])
@@ -98,7 +98,7 @@ func TestOnlyWritesAfterTheLastErasureCountInAnyMergeOrder(t *testing.T) {
 }
 
 func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
-	n := newRecordsNode()
+	n := newNode()
 	n.grant(t, "acme", "welcome", 9)
 	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
 	if _, known := n.Grant(welcome); known {
@@ -114,7 +114,7 @@ func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
 // A top-up that is made after an erasure must follow the erasure's tombstone in a batch. Without
 // the tombstone, an older release would merge it with an erased top-up of the same name.
 func TestAGrantIsSentAndSavedBehindItsTombstone(t *testing.T) {
-	n := newRecordsNode()
+	n := newNode()
 	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
 	n.grant(t, "acme", "welcome", 5)
 	check := func(_ int, batch []byte) error {
@@ -133,7 +133,7 @@ func TestAGrantIsSentAndSavedBehindItsTombstone(t *testing.T) {
 }
 
 func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
-	n, learnt := newRecordsNode(), 0
+	n, learnt := newNode(), 0
 	for range 2 {
 		learnt = 0
 		for at := range crdt.Stamp(50) {
@@ -151,7 +151,7 @@ func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
 func TestAnAccountIsSentBehindItsTombstone(t *testing.T) {
 	const secret = "00000000000000000000000000000001"
 	hash := string(api.AppendHash(nil, secret))
-	n, away := newRecordsNode(), newRecordsNode()
+	n, away := newNode(), newNode()
 	away.set(t, secret, "old")
 	n.Erase("org", []string{hash, secret}, crdt.StampAt(n.now.Add(time.Second)), crdt.Readings{})
 	n.set(t, hash, "new")
@@ -165,7 +165,7 @@ func TestAnAccountIsSentBehindItsTombstone(t *testing.T) {
 }
 
 func TestRetriesDoNotMergeAGrantWithAnErasedOne(t *testing.T) {
-	n, owners := newRecordsNode(), Owners([]string{"org"}, "acme")
+	n, owners := newNode(), Owners([]string{"org"}, "acme")
 	for at := range crdt.Stamp(50) {
 		n.merge(&ledger.Grant{GrantName: welcome, Owners: owners, Amount: 5, Window: uint32(min(at, 1)), At: at + 1}, func(uint32) {})
 	}
@@ -178,7 +178,7 @@ func TestRetriesDoNotMergeAGrantWithAnErasedOne(t *testing.T) {
 
 func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 	for seed := range uint64(200) {
-		random, n, secret := rand.New(rand.NewPCG(seed, 0)), newRecordsNode(), fmt.Sprintf("%016x%016x", seed<<56, seed)
+		random, n, secret := rand.New(rand.NewPCG(seed, 0)), newNode(), fmt.Sprintf("%016x%016x", seed<<56, seed)
 		n.OnlyHashed = func(string) bool { return true }
 		hash, at := string(api.AppendHash(nil, secret)), crdt.StampAt(n.now)
 		history := []ledger.Record{
@@ -206,7 +206,7 @@ func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 // format concurrently.
 func TestAHashAndItsHashStayTwoAccountsInAnyMergeOrder(t *testing.T) {
 	for seed := range uint64(300) {
-		random, n := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()
+		random, n := rand.New(rand.NewPCG(seed, 0)), newNode()
 		n.OnlyHashed = func(string) bool { return true }
 		first, at := string(api.AppendHash(nil, fmt.Sprint(seed))), crdt.StampAt(n.now)
 		hashes := []string{first, string(api.AppendHash(nil, first)), "nobody"}

@@ -89,9 +89,7 @@ func (c *Customers) Look(key, value string) crdt.Customer {
 
 // summary returns an account's plan and block.
 func summary(a *ledger.Account) crdt.Customer {
-	c := a.Legacy()
-	c.Blocked = a.Block.Value
-	return c
+	return crdt.Customer{Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Value, At: max(a.Plan.At, a.Block.At)}
 }
 
 // current returns an entry's account, in which an expired block or override appears as removed.

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/replica/replicatest"
@@ -33,7 +34,8 @@ func newNode() *node {
 	n := &node{now: time.Unix(1_800_000_000, 0)}
 	clock := refill.New(refill.Config{})
 	n.Customers = New(Config{Now: func() time.Time { return n.now }, Local: clock.Local.Load, Quiet: time.Second, Logger: slog.New(slog.NewTextHandler(&n.log, nil))})
-	n.config = replica.Config{Kinds: []replica.Kind{{Collection: n.Values(), Segments: Segments, Names: "c%02d", Prefix: "c"}},
+	n.Dropped = dropped.New(n.Logger)
+	n.config = replica.Config{Kinds: []replica.Kind{{Collection: n.Records(), Bits: ItemBits, Segments: Segments, Names: "a%02d", Prefix: "a"}},
 		Together: alone{new(sync.Mutex)}, Refill: clock, View: func() *gossip.View { return &gossip.View{Self: "edge-1"} }}
 	n.Replica = replica.New(n.config)
 	return n

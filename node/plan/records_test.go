@@ -15,15 +15,6 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// newRecordsNode is a node that replicates Records.
-func newRecordsNode() *node {
-	n := newNode()
-	n.Dropped = dropped.New(n.Logger)
-	n.config.Kinds = []replica.Kind{{Collection: n.Records(), Bits: ItemBits, Segments: Segments, Names: "a%02d", Prefix: "a"}}
-	n.Replica = replica.New(n.config)
-	return n
-}
-
 func (n *node) grant(t testing.TB, org, id string, tokens crdt.Milli) {
 	t.Helper()
 	err := n.WriteGrant(&ledger.Grant{GrantName: ledger.GrantName{Limit: "daily", Key: org, ID: id}, Owners: []ledger.Who{ledger.WhoIs("org", org)},
@@ -40,7 +31,7 @@ func (n *node) lost(c dropped.Cause) float64 {
 func unused(string, uint32) bool { return false }
 
 func TestRecordsReachOtherNodesAndStores(t *testing.T) {
-	a := newRecordsNode()
+	a := newNode()
 	for i := range 600 {
 		a.set(t, fmt.Sprint("o", i), "pro")
 		a.grant(t, fmt.Sprint("o", i), "first", 5)
@@ -56,7 +47,7 @@ func TestRecordsReachOtherNodesAndStores(t *testing.T) {
 			replicatest.Store(t, replica.NewSegments(a.config)).Restore(t, replica.NewSegments(b.config), clock, a.now)
 		},
 	} {
-		b := newRecordsNode()
+		b := newNode()
 		old.Restore(t, replica.NewSegments(b.config), clock, a.now)
 		deliver(b)
 		b.Purge(func(string) []string { return nil })
@@ -66,7 +57,7 @@ func TestRecordsReachOtherNodesAndStores(t *testing.T) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
-	b := newRecordsNode()
+	b := newNode()
 	replicatest.Sync(t, a.Replica, b.Replica)
 	a.grant(t, "o8", "second", 5)
 	a.Drain(nil)
@@ -77,7 +68,7 @@ func TestRecordsReachOtherNodesAndStores(t *testing.T) {
 
 // With OPENCLAW_LONG=1 the table has its real size.
 func TestRemovedCustomersMakeRoom(t *testing.T) {
-	n := newRecordsNode()
+	n := newNode()
 	if !seeds.Long() {
 		n.most = 1000
 	}
@@ -100,7 +91,7 @@ func TestRemovedCustomersMakeRoom(t *testing.T) {
 
 func TestTombstonesAndGrantsExpire(t *testing.T) {
 	const day = 24 * time.Hour
-	n := newRecordsNode()
+	n := newNode()
 	n.set(t, "stays", "pro")
 	n.set(t, "removed", "pro")
 	n.set(t, "removed", "")
@@ -127,7 +118,7 @@ func TestTombstonesAndGrantsExpire(t *testing.T) {
 }
 
 func TestWhatDoesNotFitIsCounted(t *testing.T) {
-	from, small := newRecordsNode(), newRecordsNode()
+	from, small := newNode(), newNode()
 	small.most, small.mostGrants, small.mostTombstones = 4, 4, 4
 	for i := range 7 {
 		from.now = from.now.Add(time.Second)

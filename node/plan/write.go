@@ -126,7 +126,7 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 		}
 		w := a.Write(u, max(now, c.erasedAt(whos[i])))
 		a.Merge(&w)
-		c.touchAccount(c.put(c.rowOf(whos[i]), &a))
+		c.touch(itemOf(accountItem, c.put(c.rowOf(whos[i]), &a)))
 		written = append(written, w)
 	}
 	return written

@@ -9,7 +9,7 @@ import (
 // Kind describes a replicated collection, and how it is identified in gossip payloads and in stores.
 type Kind struct {
 	Collection
-	Segments int    // number of snapshot segments; at most 64
+	Segments int    // number of snapshot segments; at most 64, and 0 if snapshots do not save the kind itself
 	Names    string // format string for the segments' names, such as %02d
 	Prefix   string // see snapshot.SegmentSpec
 	Since    int    // first gossip.Version that supports the kind; it is not sent to older nodes
@@ -20,10 +20,6 @@ type Kind struct {
 	// Bits is the width of the kind's item numbers; the default is 30. All kinds together may use
 	// 1<<32 numbers.
 	Bits int
-	// Until is the first gossip.Version in which another kind replaces this one, or 0 if there is
-	// none. Peers of that version or later are not sent this kind, and do not compare its hashes.
-	// It is still accepted from any peer, and stored.
-	Until int
 }
 
 const defaultBits = 30
@@ -33,9 +29,7 @@ func (k *Kind) size() uint64 { return 1 << cmp.Or(k.Bits, defaultBits) }
 
 // sharedWith reports whether peers of a gossip version are sent the kind, and compare its hashes
 // with this node's.
-func (k *Kind) sharedWith(version int) bool {
-	return k.Since <= version && (k.Until == 0 || version < k.Until)
-}
+func (k *Kind) sharedWith(version int) bool { return k.Since <= version }
 
 // check panics if the kinds do not fit together, which is a programming error.
 func (c *Config) check() {

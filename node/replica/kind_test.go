@@ -26,9 +26,9 @@ func TestPayloadsUseExplicitIDs(t *testing.T) {
 	}
 }
 
-func TestReplacedKindGoesToOlderPeersOnly(t *testing.T) {
-	r := withKinds(Kind{ID: 3, Since: 2, Until: 3})
-	for version, want := range []bool{false, false, true, false, false} {
+func TestANewKindGoesOnlyToPeersThatKnowIt(t *testing.T) {
+	r := withKinds(Kind{ID: 3, Since: 2})
+	for version, want := range []bool{false, false, true, true} {
 		payload, _ := r.Pack(nil, []uint32{1}, 1000, version)
 		if states := audited(t, r, version); (len(payload) > 0) != want || (len(states) > 0) != want {
 			t.Errorf("version %d: payload %q, audit %v", version, payload, states)

@@ -19,7 +19,6 @@ type Cut struct {
 	changed map[bucketName]map[Part]bool // the records that have changed since BeginCut
 	packers [2]reservations.Packer       // one for each encoding: see reservations.Reservation.Tagged
 	batches [][]byte
-	added   bool
 }
 
 // BeginCut starts to track changes of records. size is the maximum number of bytes in a batch. The
@@ -72,25 +71,18 @@ func (c *Cut) changedIn(name bucketName, bucket *crdt.Bucket) iter.Seq[*reservat
 }
 
 func (c *Cut) add(rec *reservations.Reservation) {
-	c.added = true
 	for p := &c.packers[wire.Bit(rec.Tagged())]; !p.Add(rec, c.size); {
 		c.batches = append(c.batches, p.Take(nil))
 	}
 }
 
-// End stops the tracking. It returns the batches that Copied has packed, together with the records
-// in the batches that it is given, leaving out empty batches. It may be called more than once.
-func (c *Cut) End(saved ...[]byte) [][]byte {
+// End stops the tracking. It returns the batches that Copied has packed. It may be called more than
+// once.
+func (c *Cut) End() [][]byte {
 	c.Lock()
 	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
 	c.Unlock()
-	all := saved
-	if c.added {
-		for _, batch := range saved {
-			_ = reservations.Each(batch, c.add) // fails only for an empty batch
-		}
-		all = slices.Concat(c.batches, [][]byte{c.packers[0].Take(nil), c.packers[1].Take(nil)})
-	}
+	all := slices.Concat(c.batches, [][]byte{c.packers[0].Take(nil), c.packers[1].Take(nil)})
 	*c = Cut{r: c.r}
 	return slices.DeleteFunc(all, func(batch []byte) bool { return len(batch) == 0 })
 }

@@ -28,27 +28,22 @@ func (r *Reservations) PurgeErased() {
 	r.rewriteSegments() // they may also have records that were forgotten before the erasure
 }
 
-// isErased reports whether a reservation was made before its customer's erasure. If so, it marks
-// the reservation's segment to be stored again. An ID has a resolution of one second, so a
-// reservation from the second of the erasure counts as made before it.
+// isErased reports whether a reservation was made before its customer's erasure. An ID has a
+// resolution of one second, so a reservation from the second of the erasure counts as made before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
-	return r.isErasedAt(rec, r.Takes.Erasure(rec.Limit, rec.Key).At)
+	return isErasedAt(rec, r.Takes.Erasure(rec.Limit, rec.Key).At)
 }
 
 // isErasedAsMade is like isErased, but uses the key names that the limit had when the reservation
 // was made. It returns false if this node does not know them.
 func (r *Reservations) isErasedAsMade(rec *reservation) bool {
-	return rec.fresh && rec.limit != nil && r.isErasedAt(&rec.Reservation, rec.limit.Erasure(rec.Key).At)
+	return rec.fresh && rec.limit != nil && isErasedAt(&rec.Reservation, rec.limit.Erasure(rec.Key).At)
 }
 
 // isErasedAt is like isErased, given the time of the erasure, or 0 if there was none.
-func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) bool {
+func isErasedAt(rec *reservations.Reservation, at crdt.Stamp) bool {
 	made, known := rec.ID.Made()
-	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
-		return false
-	}
-	r.resave(rec)
-	return true
+	return at != 0 && (!known || !time.Unix(made, 0).After(at.Time()))
 }
 
 // mayHaveLostParts reports whether an erasure can explain why parts of a reservation are missing.

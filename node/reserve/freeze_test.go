@@ -160,7 +160,7 @@ func TestSyncAndLoadLeaveCallsFrozen(t *testing.T) {
 		if err := synced.Items().Join(batch, func(uint32) {}); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.Items().Save(t.Context(), []int{0, 1, 2, 3}, 1000, func(_ int, batch []byte) error {
+		if err := g.Items().Save(t.Context(), nil, 1000, func(_ int, batch []byte) error {
 			return loaded.Items().Load(batch, g.now, crdt.Readings{})
 		}); err != nil {
 			t.Fatal(err)

@@ -65,7 +65,7 @@ func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		out := mustReserve(t, older, "sk-123", 30, time.Minute)
-		err := older.Items().Save(t.Context(), []int{0, 1, 2, 3}, 1<<20, func(_ int, b []byte) error {
+		err := older.Items().Save(t.Context(), nil, 1<<20, func(_ int, b []byte) error {
 			return n.Items().Load(b, time.Now(), crdt.Readings{})
 		})
 		if err != nil {

@@ -72,9 +72,7 @@ type Reservations struct {
 	limitsChanged int64          // when, in Unix seconds
 	erased        int64          // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
-	changed      [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
-	inOneSegment [2]atomic.Bool   // likewise; see maxSpread
-	counts       *counters
+	counts *counters
 }
 
 // counters is for the metrics.
@@ -322,8 +320,7 @@ func (r *Reservations) touch(rec *reservation, charged bool) {
 func (r *Reservations) note(rec *reservation, local int64) {
 	rec.changed = local
 	r.updateSums(rec)
-	r.resave(&rec.Reservation)
-	r.resaveWithBucket(rec)
+	r.resave(rec)
 	r.enqueue(rec)
 }
 

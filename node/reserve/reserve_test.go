@@ -60,7 +60,7 @@ func quietNode(t testing.TB, capacity int64, per string, maxBuckets uint32, chan
 	n.Reservations = New(Config{Cluster: "test", Node: "edge-1", Writer: writer, Takes: n.Limiter, Refill: n.clock, View: view, Settled: n.CaughtUp, Wall: time.Now, Quiet: quiet})
 	n.config = replica.Config{
 		Kinds: []replica.Kind{
-			{Collection: n.Items(), Segments: Segments, Names: "r%02d", Prefix: "r"},
+			{Collection: n.Items(), Segments: 1, Names: "r%02d", Prefix: "r"}, // as in a backup
 			{Collection: n.Buckets(), Segments: limiter.Segments, Names: "b%02d", Prefix: "b"}},
 		Together: n.Reservations, Refill: n.clock, View: view,
 	}

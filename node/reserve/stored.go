@@ -40,8 +40,12 @@ func (r *Reservations) segmentFor(rec *reservation) store.Segment {
 	return p.segment()
 }
 
-// resaveWithBucket makes the next snapshot of a record's segment include it. Caller holds mu.
-func (r *Reservations) resaveWithBucket(rec *reservation) {
+// resave makes the next snapshot of a record's segment include it, and tells the open cuts of its
+// change. Caller holds mu.
+func (r *Reservations) resave(rec *reservation) {
+	for _, c := range r.cuts {
+		c.note(&rec.Reservation)
+	}
 	if r.draft != nil || r.Takes == nil || rec.place == 0 {
 		return
 	}

@@ -161,7 +161,7 @@ func (l *large) Pack(_ context.Context, segments []int, emit func(int, []byte) e
 }
 
 func TestSegmentsThatAreTooLargeTogetherArePackedInHalves(t *testing.T) {
-	kv, l := newMemory("kv", 0), &large{toy: fullToy(), count: 6, size: segment.MaxPayload}
+	kv, l := newMemory("kv", 0), &large{toy: fullToy(), count: 3, size: segment.MaxPayload}
 	cfg := toyConfig(l.toy, kv, nil, nil)
 	cfg.State = l
 	if err := mustNew(t, cfg).Snapshot(t.Context()); err != nil || len(kv.values()) != l.count*toySegments {

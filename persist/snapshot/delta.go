@@ -15,10 +15,6 @@ const (
 	firstOfSeveral = 1 << 14
 	firstDelta     = 1 << 15
 
-	// The sequence numbers of a writer with redundant segments start after redundantSince. That
-	// tells their values from those of an older release.
-	redundantSince = 1 << 32
-
 	// A chain ends when it has deltasPerSegment deltas for each segment that its writer saves to
 	// the store. So a store holds about as many deltas for any number of nodes. It ends sooner if
 	// it would outgrow its bases, or minChainBytes for each segment if that is more.
@@ -92,11 +88,6 @@ func (m *Manager) findFamilies() {
 	m.deltas, _ = m.cfg.State.(DeltaState)
 	if m.deltas == nil {
 		return
-	}
-	for i := range m.segments {
-		if m.deltas.IsRedundant(i) {
-			m.segments[i].isRedundant, m.sequence = true, redundantSince
-		}
 	}
 	for first, count := range m.deltas.Families() {
 		f := &family{first: first, segments: m.segments[first : first+count]}
@@ -228,8 +219,7 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	}
 	var replaced []*job
 	for _, j := range jobs {
-		// A base for the disk goes to the primary store too. A delta would copy its items a second
-		// time, and the redundant segments would follow that copy.
+		// A base for the disk goes to the primary store too. A delta would copy its items a second time.
 		isBaseForDisk := r == primary && j.wanted[disk] && m.isHealthy(disk)
 		s := &m.segments[j.segment]
 		isDue := s.family == f && j.wanted[r] && m.isResponsible(r, j.segment)
@@ -240,7 +230,7 @@ func (m *Manager) planDelta(f *family, r role, jobs []*job) (deltas []*job) {
 	if len(replaced) == 0 || len(replaced) == 1 && m.sizeOf(replaced[0]) < smallBase {
 		return nil
 	}
-	for _, some := range batch.Split(replaced, func(*job) int { return f.estimate / len(f.segments) }, len(replaced), m.groupLimit(jobs)) {
+	for _, some := range batch.Split(replaced, func(*job) int { return f.estimate / len(f.segments) }, len(replaced), groupBytes) {
 		d := &job{segment: f.first, deltaRole: r}
 		d.wanted[r] = true
 		for _, j := range some {

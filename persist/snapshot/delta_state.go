@@ -24,10 +24,6 @@ type DeltaState interface {
 	PackWithDeltas(ctx context.Context, segments []int, deltas []DeltaRequest, emit func(segment int, payload []byte) error) error
 	// JoinChain returns a replacement for Join, for the bases and deltas of one writer.
 	JoinChain(family int) ChainJoiner
-	// IsRedundant reports whether the items of a segment are also stored in the families. Such a
-	// segment is written only for older releases, which need it to be packed in the same call as
-	// the others. Its values are joined only if an older release has written them.
-	IsRedundant(segment int) bool
 	// CheckpointFailed reports whether the latest confirmation of Config.Checkpoint has failed. A
 	// restart may then still expect as many values as LocalValues reported at an earlier checkpoint.
 	CheckpointFailed() bool

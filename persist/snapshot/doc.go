@@ -16,12 +16,13 @@
 // Values of writers that are gone, and values in Fallback, are never copied to Primary. That would
 // give a key a second writer, and in a store without versions an old value could then replace a
 // newer one. Instead, the owner of the segment joins the value into its State, writes the result
-// under its own key, and deletes the old key.
+// under its own key, and deletes the old key. The values of a [Retired] segment are taken over in the
+// same way, but into other segments.
 //
 // A [DeltaState] can also pack only what has changed. A whole segment is then a base, and a save
 // writes one delta for all changed segments of a family, such as the buckets. A delta is an
-// ordinary value with a part number from 32768 on, so older releases read it. The deltas since the
-// bases are a chain, which ends when it gets long or large. A store that has missed a delta gets
+// ordinary value with a part number from 32768 on, under the name of the first segment. The deltas since
+// the bases are a chain, which ends when it gets long or large. A store that has missed a delta gets
 // bases. A restore reads each writer's values newest first, and takes an item only from the newest
 // value that has it, which gives the state that whole segments would have held.
 //

@@ -48,7 +48,7 @@ func TestACleanStopTakesAsLongAsItGoesOn(t *testing.T) {
 		cfg.Disk = disk
 		h := mustNew(t, cfg)
 		for i := range h.segments {
-			h.segments[i].size = linkedGroupBytes // make each segment a group of its own
+			h.segments[i].size = groupBytes // make each segment a group of its own
 		}
 		done := make(chan error, 1)
 		go func() { done <- h.Finish(t.Context()) }()
@@ -88,7 +88,7 @@ func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 		h := mustNew(t, cfg)
 		disk.setFault(func(string, int) fault {
 			for i := range h.segments {
-				h.segments[i].size = linkedGroupBytes // make each segment a group of its own
+				h.segments[i].size = groupBytes // make each segment a group of its own
 			}
 			return fault{}
 		})

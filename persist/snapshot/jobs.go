@@ -16,12 +16,11 @@ import (
 )
 
 const (
-	// These are the most bytes of segments to pack together, by their estimated sizes. Memory holds
-	// several copies of a group, so groups are small unless a segment has to be consistent with the
-	// others. A group that turns out to be more than groupSlack too large is split in half.
-	groupBytes       = 8 << 20
-	linkedGroupBytes = 48 << 20
-	groupSlack       = 16 << 20
+	// groupBytes is the most bytes of segments to pack together, by their estimated sizes. It is
+	// small because memory holds several copies of a group. A group that turns out to be more than
+	// groupSlack too large is split in half.
+	groupBytes = 8 << 20
+	groupSlack = 16 << 20
 
 	unknownSize = 32 << 10 // assumed size of a segment that was never packed
 )
@@ -34,6 +33,7 @@ type job struct {
 	change  uint64
 	wanted  [roles]bool // the stores to write to; fallback gets only the parts that primary does not accept
 	parts   []part
+	first   uint64 // the sequence number of the first part; it is used up even if there is none
 
 	deltaOf   uint64 // the segments of a delta, whose job has the first segment of their family; 0: the job is for a whole segment
 	deltaRole role   // the only store that gets the delta
@@ -72,7 +72,7 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 		// A value that this node has put into the fallback store (isPending) must be rewritten to
 		// the primary store even if this node no longer owns the segment. No other node takes over
 		// the values of a running writer. For the same reason, a former owner retires its deltas.
-		keepsCurrent := s.owned || s.mayHoldErased || s.isBehind(primary)
+		keepsCurrent := s.owned || s.mayHoldErased || s.takesOver || s.isBehind(primary)
 		if keepsCurrent && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
 			j.wanted[fallback] = ready(fallback) && !s.isSaved()
@@ -98,15 +98,7 @@ func (m *Manager) groups(jobs []*job) [][]*job {
 		return 2
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int { return rank(a) - rank(b) })
-	return batch.Split(jobs, m.sizeOf, len(jobs), m.groupLimit(jobs))
-}
-
-// groupLimit returns how many bytes of these jobs to pack together.
-func (m *Manager) groupLimit(jobs []*job) int {
-	if m.deltas == nil || slices.ContainsFunc(jobs, func(j *job) bool { return m.segments[j.segment].isRedundant }) {
-		return linkedGroupBytes
-	}
-	return groupBytes
+	return batch.Split(jobs, m.sizeOf, len(jobs), groupBytes)
 }
 
 // sizeOf estimates the bytes of a job.
@@ -138,7 +130,7 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 		segments = append(segments, j.segment)
 		m.segments[j.segment].size = 0
 	}
-	room := m.groupLimit(jobs) + groupSlack
+	room := groupBytes + groupSlack
 	emit := func(i int, payload []byte) error {
 		j := of[i]
 		if j == nil {
@@ -186,6 +178,10 @@ func (m *Manager) encode(j *job, earlier []*job, clock []byte, now time.Time) er
 			j.parts = []part{{}} // write an empty value to replace what the stores have
 		}
 		numbers = s.partNumbers(len(j.parts), now)
+	}
+	j.first = m.sequence + 1
+	if len(numbers) == 0 { // the number shows which joins have left the segment empty
+		m.sequence++
 	}
 	for i, number := range numbers {
 		p := &j.parts[i]

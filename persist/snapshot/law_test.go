@@ -28,6 +28,8 @@ type world struct {
 	nodes     []*worldNode
 	acked     content
 	deltas    bool
+	retired   []SegmentSpec
+	isIdle    bool // the nodes change nothing themselves
 }
 
 type worldNode struct {
@@ -82,6 +84,7 @@ func (w *world) start(n *worldNode) {
 	if w.deltas {
 		withDeltas(&cfg)
 	}
+	cfg.Segments = append(cfg.Segments, w.retired...)
 	n.h, _ = New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
@@ -155,7 +158,7 @@ func (w *world) weather(m *memory) func(string, int) fault {
 	}
 }
 
-func chaos(t *testing.T, seed uint64, deltas bool) {
+func newWorld(seed uint64, deltas bool) *world {
 	w := &world{deltas: deltas, kv: newMemory("kv", 60*time.Second), redis: newMemory("redis", 0), acked: content{}}
 	w.random = rand.New(rand.NewPCG(seed, 3))
 	random := rand.New(rand.NewPCG(seed, 4)) // the lock of w.kv guards this random source
@@ -163,6 +166,11 @@ func chaos(t *testing.T, seed uint64, deltas bool) {
 	for _, name := range []string{"a", "b", "c"}[:1+seed%3] {
 		w.nodes = append(w.nodes, &worldNode{name: name, disk: newMemory("disk", 0)})
 	}
+	return w
+}
+
+func chaos(t *testing.T, seed uint64, deltas bool) {
+	w := newWorld(seed, deltas)
 	for range 40 {
 		w.step()
 	}
@@ -209,7 +217,7 @@ func (w *world) step() {
 	}
 	for range r.IntN(6) {
 		for _, n := range w.nodes {
-			if n.alive.Load() {
+			if n.alive.Load() && !w.isIdle {
 				for range r.IntN(3) {
 					n.y.raise(r.IntN(toySegments), n.name, n.y.get(0, n.name)+r.IntN(1000))
 				}

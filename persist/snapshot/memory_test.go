@@ -22,6 +22,7 @@ type memory struct {
 	written [][]string // keys of each put that was acknowledged, whole or in part
 	fault   func(op string, keys int) fault
 	stale   func(op string) time.Duration // returns the age of a read, up to lag; if nil, every read is lag old
+	removed func()                        // called after each delete; may be nil
 }
 
 // moment is the state of a key from a point in time on.
@@ -203,6 +204,9 @@ func (m *memory) Delete(ctx context.Context, keys []persist.Entry) error {
 }
 
 func (m *memory) remove(keys []persist.Entry) {
+	if m.removed != nil {
+		defer m.removed()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, e := range keys {

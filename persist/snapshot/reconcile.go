@@ -136,11 +136,10 @@ func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool 
 
 // takeOver flags a segment for rewriting if a departed writer's value was merged into the State
 // after the segment was last stored. The new copy will contain that value, so the old key can be
-// deleted. It reports whether it flagged any segment.
+// deleted. For a retired segment, it flags the successors. It reports whether it flagged any segment.
 func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
-	to := destination(r)
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		f := m.targets[r].foreign[e.Key]
@@ -150,11 +149,25 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 		if f.version == 0 || !m.isResponsible(r, i) {
 			continue
 		}
-		s := &m.segments[i]
-		if _, ok := s.containsSince(f, r); !ok && !s.rewrite[to] {
-			s.rewrite[to], changed = true, true
+		for _, next := range m.successors(r, i, f) {
+			changed = m.segments[next].takeOver(f, r) || changed
 		}
 	}
+	return changed
+}
+
+// takeOver flags the segment for rewriting unless a stored copy contains a foreign value from store
+// r. It reports whether that is news. The caller holds Manager.stateMu.
+func (s *segmentState) takeOver(f *foreignKey, r role) (changed bool) {
+	if _, ok := s.containsSince(f, r); ok {
+		return false
+	}
+	to := destination(r)
+	if to == primary && !s.owned && !s.takesOver {
+		s.takesOver, changed = true, true
+	}
+	changed = changed || !s.rewrite[to]
+	s.rewrite[to] = true
 	return changed
 }
 
@@ -225,7 +238,8 @@ func (m *Manager) deleteKeys(ctx context.Context, r role, keys []persist.Entry) 
 
 // isObsolete reports whether a key may be deleted, and the earliest time at which the reconcile
 // that deletes it may start. This node must have stored a complete copy that contains the value,
-// and that copy must be visible to all nodes, which takes the store's lag. In addition:
+// which for a retired segment means its successors, and that copy must be visible to all nodes,
+// which takes the store's lag. In addition:
 //
 //   - a key of this process must not belong to a complete copy
 //   - a key of another writer must have the version that was joined, and the writer must be gone
@@ -244,10 +258,13 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 	}
 	c, lag := &s.copies[to], m.targets[to].store.Lag()
 	ready = c.at.Add(lag)
-	if e.Version == 0 || c.last == 0 {
+	if e.Version == 0 {
 		return ready, false
 	}
 	if m.isOwn(k) {
+		if c.last == 0 {
+			return ready, false
+		}
 		if r == fallback {
 			if at, ok := s.copiedAfter(to, e.Version); ok {
 				ready = at.Add(lag)
@@ -262,7 +279,7 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 	if !f.isAdoptable() || f.version != e.Version || !m.isResponsible(r, i) {
 		return ready, false
 	}
-	at, ok := s.containsSince(f, r)
+	at, ok := m.takenOverSince(r, i, f)
 	if !ok {
 		return ready, false
 	}

@@ -252,8 +252,8 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 	var note []byte
 	if err == nil {
 		reason = "refused"
-		if m.segments[i].isRedundant && s.Sequence > redundantSince {
-			s.Payload = nil // it is of another moment than the families
+		if m.cfg.Segments[i].Retired.isRedundant(s) {
+			s.Payload = nil
 		}
 		if l.chain.family != nil {
 			note, err = m.joinLink(r, l, s)
@@ -279,6 +279,7 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 	f.version, f.joinedAt = s.Sequence, m.sequence
 	f.written, f.note = s.Time, decodeNote(note)
 	f.segments |= l.wanted
+	f.hasItems = len(s.Payload) > 0
 	if s.Time.After(m.startedByWall()) { // its writer is alive after all
 		delete(m.forgotten, s.Writer)
 	}

@@ -167,7 +167,7 @@ func (m *Manager) readChanges() {
 		if i < len(m.changes) {
 			s.change = m.changes[i]
 		}
-		owned := !m.cfg.Shared || m.cfg.State.Owns(i) || len(m.forgotten) > 0
+		owned := !m.cfg.Shared || m.cfg.State.Owns(m.ownedWith(i)) || len(m.forgotten) > 0
 		if owned && !s.owned && s.wasStored() {
 			s.rewrite[primary] = true // another node has owned the segment in the meantime
 		}

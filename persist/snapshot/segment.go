@@ -21,12 +21,12 @@ type segmentState struct {
 	earlier [2]storedCopy
 
 	mayHoldErased bool // the copy in primary is older than an erasure: it is updated even if this node does not own the segment any more
+	takesOver     bool // primary gets one new copy even if this node does not own the segment; see Manager.takeOver
 
 	fallbackSequence uint64            // sequence number of the newest value in fallback
 	refused          [roles]uint64     // the change number of content that a store rejected, plus 1
 	blocked          map[int]time.Time // part numbers that must not be used before the given time
 
-	isRedundant        bool          // see DeltaState.IsRedundant
 	family             *family       // nil if the segment has no deltas
 	bit                uint64        // stands for the segment in the sets of its family
 	deltaFrom, deltaTo uint64        // the present delta has the changes between these two numbers
@@ -37,7 +37,7 @@ type segmentState struct {
 // a copy of an empty segment.
 type storedCopy struct {
 	change      uint64 // the copy, with the deltas that follow it, has all changes up to this one
-	first, last uint64 // lowest and highest sequence number of the parts; 0 if there are none
+	first, last uint64 // lowest and highest sequence number of the parts; if there are none, last is 0 and first only dates the copy
 	parts       []int
 	inFallback  map[int]uint64 // sequence number by part, for parts that only fallback has; set only in the fallback copy
 	at          time.Time      // when it was stored

@@ -38,6 +38,8 @@ type State interface {
 type SegmentSpec struct {
 	Name   string // see segment.Segment
 	Prefix string // prefix of the segment's keys in stores; see segment.Key
+
+	Retired *Retired // nil unless the segment is only read
 }
 
 // Config is what a Manager needs. The caller closes the stores, after Run and Finish.
@@ -93,6 +95,7 @@ type Manager struct {
 	log   *slog.Logger
 	index map[[2]string]int // from prefix and name of a segment to its number
 
+	written  []int      // the segments that are not retired
 	deltas   DeltaState // Config.State, or nil if that has no deltas
 	families []*family
 
@@ -132,6 +135,9 @@ func New(cfg Config) (*Manager, error) {
 	}
 	m.token <- struct{}{}
 	m.mayDelete = m.isObsolete
+	if err := m.checkRetired(); err != nil {
+		return nil, err
+	}
 	m.findFamilies()
 	for i, spec := range cfg.Segments {
 		s := segment.Segment{Name: spec.Name, Cluster: cfg.Cluster, Node: cfg.Node, Time: time.UnixMilli(0)}

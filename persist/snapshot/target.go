@@ -65,6 +65,7 @@ type foreignKey struct {
 	written  time.Time // of the version that was joined, by its writer's clock
 	note     deltaNote // of that version, if it is a delta
 	reported bool      // a missing value was reported for this delta
+	hasItems bool      // the version that was joined had a payload
 	unusable bool
 	damaged  bool // it is unusable because it is corrupt
 }

@@ -31,7 +31,6 @@ func withDeltas(cfg *Config) *deltaToy {
 }
 
 func (y *deltaToy) Families() map[int]int  { return map[int]int{0: y.count} }
-func (y *deltaToy) IsRedundant(int) bool   { return false }
 func (y *deltaToy) CheckpointFailed() bool { return y.uncertain != nil }
 
 func (y *deltaToy) NextDelta(int) (size int, whole uint64) {

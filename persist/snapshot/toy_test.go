@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -95,6 +96,9 @@ func (y *toy) Pack(ctx context.Context, segments []int, emit func(int, []byte) e
 }
 
 func (y *toy) Join(s *segment.Segment) error {
+	if strings.HasPrefix(s.Name, "r") && len(s.Payload) > 0 { // see retiredSpecs
+		return y.joinDelta(s, 1<<toySegments-1)
+	}
 	var found map[string]int
 	if len(s.Payload) > 0 {
 		if err := json.Unmarshal(s.Payload, &found); err != nil {

@@ -151,13 +151,10 @@ func (m *Manager) withDeadline(ctx context.Context, r role, size int) (context.C
 // record updates the state of the job's segment with the copies that were just stored.
 func (m *Manager) record(j *job) {
 	s, now := &m.segments[j.segment], time.Now()
-	c := storedCopy{change: j.change, at: now, empty: len(j.parts) == 1 && s.size == 0}
+	c := storedCopy{change: j.change, first: j.first, at: now, empty: len(j.parts) == 1 && s.size == 0}
 	complete, inFallback := true, map[int]uint64{} // complete: every part is in primary or in fallback
 	for i := range j.parts {
 		p := &j.parts[i]
-		if i == 0 {
-			c.first = p.value.Version
-		}
 		c.last, c.parts = p.value.Version, append(c.parts, p.number)
 		complete = complete && (p.stored[primary] || p.stored[fallback])
 		if p.stored[fallback] {
@@ -175,6 +172,7 @@ func (m *Manager) record(j *job) {
 		if j.wanted[r] && j.isStoredIn(r) {
 			s.replaceCopy(r, c, m.targets[r].store.Lag())
 			s.mayHoldErased = s.mayHoldErased && r != primary
+			s.takesOver = s.takesOver && r != primary
 			s.supersedeDeltas(r)
 		}
 	}

@@ -47,30 +47,31 @@ func (s *state) Families() map[int]int {
 
 func (s *state) NextDelta(family int) (size int, whole uint64) { return s.families[family].Next() }
 
-func (s *state) IsRedundant(segment int) bool { return IsRecorded(s.kindOf[segment]) }
-
 // PackWithDeltas packs the deltas last, so that they have the newest copy of each bucket.
 func (s *state) PackWithDeltas(ctx context.Context, which []int, deltas []snapshot.DeltaRequest, emit func(segment int, batch []byte) error) error {
-	return s.packCut(ctx, which, emit, func() error {
-		for first, f := range s.families {
-			var requests []delta.Request
-			var numbers []int
-			for k, d := range deltas {
-				if d.Family == first {
-					requests = append(requests, delta.Request{Segments: d.Segments, Note: d.Note})
-					numbers = append(numbers, ^k)
-				}
-			}
-			if len(requests) == 0 {
-				continue
-			}
-			err := f.Save(ctx, requests, segment.MaxPayload, func(k int, batch []byte) error { return emit(numbers[k], batch) })
-			if err != nil {
-				return err
+	s.Together.Hold(true)
+	defer s.Together.Hold(false)
+	if err := s.Pack(ctx, which, emit); err != nil {
+		return err
+	}
+	for first, f := range s.families {
+		var requests []delta.Request
+		var numbers []int
+		for k, d := range deltas {
+			if d.Family == first {
+				requests = append(requests, delta.Request{Segments: d.Segments, Note: d.Note})
+				numbers = append(numbers, ^k)
 			}
 		}
-		return nil
-	})
+		if len(requests) == 0 {
+			continue
+		}
+		err := f.Save(ctx, requests, segment.MaxPayload, func(k int, batch []byte) error { return emit(numbers[k], batch) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *state) JoinChain(family int) snapshot.ChainJoiner {

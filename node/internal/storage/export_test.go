@@ -2,9 +2,6 @@ package storage
 
 import "io/fs"
 
-// NewState returns the snapshot.State of a Service that has no stores.
-func NewState(cfg Config) *state { return newState(New(cfg)) }
-
 func (f *Files) WriteClock(write func(string, []byte, fs.FileMode) error) error {
 	return f.writeClock(write)
 }

@@ -1,29 +1,29 @@
 package storage
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
-	"github.com/openclaw/edge/persist/segment"
+	"github.com/openclaw/edge/persist/snapshot"
 )
 
 // state is the node's data as a snapshot.State. It extends replica.Segments with the handover to a
-// successor, and with consistent packing.
+// successor, deltas, consistent packing and the retired segments.
 type state struct {
 	*replica.Segments
 	service  *Service
-	kindOf   []uint8        // by segment
 	families map[int]family // by their first segment
 	records  private.Records
+
+	specs       []snapshot.SegmentSpec              // those of Segments, and then the retired ones
+	loadRetired map[string]func(batch []byte) error // by the name of the segment
 
 	checkpointFailed bool // see checkpoint
 }
@@ -32,7 +32,6 @@ type state struct {
 const takeoverDelay = 30 * time.Second
 
 func newState(s *Service) *state {
-	var kindOf []uint8
 	var lag time.Duration
 	if primary := s.stores.Primary; primary != nil && primary.Lag() > 0 {
 		lag = s.cfg.Settings.Persist.SnapshotEvery + takeoverDelay + primary.Lag()
@@ -41,10 +40,16 @@ func newState(s *Service) *state {
 	for _, kind := range s.cfg.Data.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
 			store.AttachRecords(private.CollectionOf(buckets), records)
+			buckets.Cut = recordsLock{s.cfg.Reservations, s.cfg.Data.Unpacking}
 		}
-		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
 	}
-	return &state{Segments: replica.NewSegments(s.cfg.Data), service: s, kindOf: kindOf, families: familiesOf(s.cfg.Data.Kinds), records: records}
+	g := &state{
+		Segments: replica.NewSegments(s.cfg.Data), service: s, families: familiesOf(s.cfg.Data.Kinds), records: records,
+		loadRetired: map[string]func([]byte) error{},
+	}
+	g.specs = slices.Clone(g.Specs())
+	g.addRetired()
+	return g
 }
 
 // Owns reports whether this node must save a snapshot segment. It returns false for all segments
@@ -59,70 +64,22 @@ func (s *state) Owns(segment int) bool {
 	return !handedOver && s.Segments.Owns(segment)
 }
 
-// Pack is like Segments.Pack, but uses a reserve.Cut to keep buckets and reservation records
-// consistent while requests change them. In the segments for older releases, records that change
-// during packing are added to the last batch of their kind, because a separate batch would cost
-// another write.
-func (s *state) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
-	return s.packCut(ctx, which, emit, func() error { return nil })
-}
-
-// cutBetweenPayloads is a Cut whose lock also waits until the buckets and records of a peer's
-// payload have both been joined.
-type cutBetweenPayloads struct {
-	*reserve.Cut
+// recordsLock is held while buckets are copied with their records. It blocks all changes of
+// records, and waits until the buckets and records of a peer's payload have both been joined.
+type recordsLock struct {
+	records   *reserve.Reservations
 	unpacking *sync.RWMutex
 }
 
-func (c cutBetweenPayloads) Lock() {
-	c.unpacking.Lock()
-	c.Cut.Lock()
+func (l recordsLock) Lock() {
+	l.unpacking.Lock()
+	l.records.Lock()
 }
 
-func (c cutBetweenPayloads) Unlock() {
-	c.Cut.Unlock()
-	c.unpacking.Unlock()
+func (l recordsLock) Unlock() {
+	l.records.Unlock()
+	l.unpacking.Unlock()
 }
 
-// packCut is Pack. It calls more after the segments, to pack further buckets within the same Cut.
-func (s *state) packCut(ctx context.Context, which []int, emit func(segment int, batch []byte) error, more func() error) error {
-	s.Together.Hold(true)
-	defer s.Together.Hold(false)
-	cut := reserve.BeginCut(s.service.cfg.Reservations, segment.MaxPayload)
-	defer cut.End()
-	for _, kind := range s.Kinds {
-		if buckets := BucketsOf(kind); buckets != nil {
-			buckets.Cut = cutBetweenPayloads{cut, s.Unpacking}
-		}
-	}
-	type heldBatch struct {
-		segment int
-		data    []byte
-	}
-	last := map[uint8]heldBatch{}
-	err := s.Segments.Pack(ctx, which, func(segment int, batch []byte) error {
-		kind := s.kindOf[segment]
-		if !IsRecorded(kind) {
-			return emit(segment, batch)
-		}
-		before, held := last[kind]
-		last[kind] = heldBatch{segment, slices.Clone(batch)}
-		if held {
-			return emit(before.segment, before.data)
-		}
-		return nil
-	})
-	if err == nil {
-		err = more()
-	}
-	for _, batch := range cut.End(last[account.ReservationsKind].data, last[account.KeysKind].data) {
-		kind := uint8(account.ReservationsKind)
-		if reservations.HasKeys(batch) {
-			kind = account.KeysKind
-		}
-		if to, held := last[kind]; held && err == nil {
-			err = emit(to.segment, batch)
-		}
-	}
-	return err
-}
+// Copied does nothing. Only a backup keeps records apart from their buckets.
+func (recordsLock) Copied(string, string, *crdt.Bucket) {}

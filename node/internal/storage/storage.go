@@ -126,7 +126,7 @@ func (s *Service) Open() error {
 	s.stores = stores
 	s.state = newState(s)
 	s.snapshots, err = snapshot.New(snapshot.Config{
-		Cluster: c.Cluster, Node: c.Node, Writer: s.cfg.Writer, Segments: s.state.Specs(),
+		Cluster: c.Cluster, Node: c.Node, Writer: s.cfg.Writer, Segments: s.state.specs,
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,

@@ -6,7 +6,7 @@
 //	grant.go    top-ups, and erasures
 //	copies.go   top-ups that share a name
 //	wire.go     their format
-//	legacy.go   accounts as releases with one register per customer see them
+//	legacy.go   reading the format with one register per customer
 package ledger
 
 import (
@@ -58,7 +58,7 @@ func (r Register) compare(o Register) int {
 // Overrules reports whether r wins against a different value o that the writer of r had not seen,
 // which means that the two writes were concurrent.
 func (r Register) Overrules(o Register) bool {
-	isLegacyCopy := r.At == o.At && o.Value == r.Legacy(r.Value)
+	isLegacyCopy := r.At == o.At && o.Value == r.legacyNote(r.Value)
 	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value && !isLegacyCopy
 }
 

@@ -15,6 +15,18 @@ var noon = crdt.StampAt(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 
 func text(s string) *string { return &s }
 
+// toLegacy converts an account as the previous release does when it stores it.
+func toLegacy(a *Account) crdt.Customer {
+	c := crdt.Customer{
+		Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.legacyNote(a.Block.Value),
+		At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At),
+	}
+	if c.At == c.Replaces { // an older node wrote both
+		c.Replaces = a.Plan.Replaces
+	}
+	return c
+}
+
 // history returns the states of an account on three replicas with skewed clocks, as they write and
 // merge at random. One replica is an older node, which stores a crdt.Customer.
 func history(r *rand.Rand) (states []Account) {
@@ -44,7 +56,7 @@ func history(r *rand.Rand) (states []Account) {
 			older = older.Change(value(), older.Blocked, now)
 			in = FromLegacy(older)
 		case 5:
-			if c := a.Legacy(); c.Holds(&older) {
+			if c := toLegacy(a); c.Holds(&older) {
 				older = c
 			}
 			in = FromLegacy(older)
@@ -82,11 +94,11 @@ func TestAccountsMergeInAnyOrder(t *testing.T) {
 func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
 	for seed := range uint64(300) {
 		for _, a := range history(rand.New(rand.NewPCG(seed, 0))) {
-			c := a.Legacy()
+			c := toLegacy(&a)
 			back := FromLegacy(c)
 			ordered := c.At == 0 || c.At > c.Replaces
 			sameStamps := back.Plan.At == a.Plan.At && back.Block.At == a.Block.At
-			sameValues := back.Plan.Value == a.Plan.Value && back.Block.Value == a.Block.Legacy(a.Block.Value)
+			sameValues := back.Plan.Value == a.Plan.Value && back.Block.Value == a.Block.legacyNote(a.Block.Value)
 			if !ordered || !sameStamps || !sameValues {
 				t.Fatalf("seed %d: %+v comes back as %+v", seed, a, back)
 			}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist"
@@ -101,7 +102,16 @@ func (s *history) mayRefundBeInFlight() bool {
 // snapshots and its tracking of changes.
 func (h *host) wholeSegments(onlyOwned bool) contents {
 	parts := harness.PartsOf(h.Node)
-	state := replica.NewSegments(parts.Replicated())
+	data := parts.Replicated()
+	for i := range data.Kinds { // these buckets lack their records, so those go into retired segments
+		switch k := &data.Kinds[i]; k.ID {
+		case account.ReservationsKind:
+			k.Segments, k.Names, k.Prefix = 1, "r%d", "rating_bucket"
+		case account.KeysKind:
+			k.Segments, k.Names, k.Prefix = 1, "k%d", "rating_keys"
+		}
+	}
+	state := replica.NewSegments(data)
 	var which []int
 	for i := range state.Specs() {
 		if !onlyOwned || state.Owns(i) {
