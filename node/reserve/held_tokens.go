@@ -250,13 +250,8 @@ func (r *Reservations) OfLimit(limit string) int64 {
 	return 0
 }
 
-// EachRunning calls visit for each key whose open reservations hold something outside its bucket,
+// EachRunningKey calls visit for each key whose open reservations hold something outside its bucket,
 // with that amount. For a concurrency limit, the amount is the number of running calls.
-func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
-	r.EachRunningKey(func(limit, _ string, calls int64) { visit(limit, calls) })
-}
-
-// EachRunningKey is like EachRunning, and also passes the key to visit.
 func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)) {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()

@@ -4,7 +4,7 @@ package peerapi
 // raises protocol.Version, and gets a line here.
 //
 // Packages crdt and gossip cannot import this one. The versions of limit settings are in
-// crdt/versions.go, and those of the transport in gossip/protocol/version.go.
+// crdt/settags.go, and those of the transport in gossip/protocol/version.go.
 const (
 	SharedClockSince = 1 // has the refill clock that is not a sum of parts
 	OwnWindowsSince  = 1 // supports the windows for which crdt.Window.Own is true
