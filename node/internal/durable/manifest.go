@@ -11,8 +11,8 @@ import (
 )
 
 // ManifestSuffix is appended to the path of a journal's directory to get the path of its manifest.
-// Older releases delete journal files without updating the manifest, so the manifest must be
-// removed after such a release has run.
+// Releases before d343fc4 delete journal files without updating the manifest, so the manifest must
+// be removed after such a release has run.
 const ManifestSuffix = ".manifest"
 
 // manifest is a file that records the synced size of each journal file. It lets the next run

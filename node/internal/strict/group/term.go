@@ -50,6 +50,9 @@ func (g *Group) updateTermFile() {
 
 // formerVoters returns the value of founding.Status.Former.
 func (g *Group) formerVoters() (nodes []string) {
+	if !g.termFile.HasFormerVoters() { // spares each tick a walk over all members
+		return nil
+	}
 	for _, m := range g.cfg.Peers.View().Known {
 		isForgotten := m.State == gossip.Forgotten || m.State == gossip.Left && m.NonVoter // a forgotten non-voter is listed as left
 		if !isForgotten && g.termFile.IsFormerVoter(m.Node) {

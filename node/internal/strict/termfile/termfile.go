@@ -119,6 +119,13 @@ func (f *File) Term() uint64 {
 	return f.content.term.number
 }
 
+// HasFormerVoters reports whether the file lists the voters of a release without a log.
+func (f *File) HasFormerVoters() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.content.hasElection()
+}
+
 // IsFormerVoter reports whether a node may have decisions that are in no log. For the File's own
 // node, it returns false if the list of voters comes from a peer.
 func (f *File) IsFormerVoter(node string) bool {

@@ -109,6 +109,9 @@ func wantFormer(t *testing.T, f *File, want string) {
 	if got := strings.Join(slices.DeleteFunc(all, func(node string) bool { return !f.IsFormerVoter(node) }), ""); got != want {
 		t.Errorf("the former voters are %q, want %q", got, want)
 	}
+	if f.HasFormerVoters() != (want != "") {
+		t.Errorf("HasFormerVoters is %v, but they should be %q", f.HasFormerVoters(), want)
+	}
 }
 
 func TestALogIsVoidUntilTheFileIsStamped(t *testing.T) {
