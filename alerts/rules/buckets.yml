@@ -40,25 +40,20 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are denied on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, (openclaw:bucket:denial_rate{job='%[1]s',instance='%[2]s'} or on (bucket) rate(openclaw_token_bucket_takes_total{job='%[1]s',instance='%[2]s',result='rejected'}[3m])) unless on (job, instance, bucket) (openclaw_token_bucket_counted_total unless on (job, instance) openclaw:node:ban_rate / openclaw:node:caller_request_rate > 0.9))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ with . | first | label \"reason\" }} ({{ . }}){{ end }}{{ else }}unknown{{ end }}."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, openclaw:bucket:denial_rate{job='%[1]s',instance='%[2]s'} unless on (job, instance, bucket) (openclaw_token_bucket_counted_total unless on (job, instance) openclaw:node:ban_rate / openclaw:node:caller_request_rate > 0.9))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ with . | first | label \"reason\" }} ({{ . }}){{ end }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
       # A sum below one token means that every bucket in use is empty, with the rest of its spending chain. The second
       # condition ignores limits that nobody runs into, and the last two ignore rules and bans, which deny by design.
-      # Older nodes have only current_tokens and takes_total.
       # With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
       - alert: OpenClawTokenBucketEmpty
         expr: |
           (
-            (
-              max_over_time(openclaw_token_bucket_spendable_tokens[30s]) or openclaw_token_bucket_spendable_tokens
-                or max_over_time(openclaw_token_bucket_current_tokens[30s]) or openclaw_token_bucket_current_tokens
-            ) < 1
+            (max_over_time(openclaw_token_bucket_spendable_tokens[30s]) or openclaw_token_bucket_spendable_tokens) < 1
             and
             sum without (reason, result) (
               rate(openclaw_denials_total{reason="rate_limited"}[2m])
-                or ignoring (reason, result) rate(openclaw_token_bucket_takes_total{result="rejected"}[2m])
                 or rate(openclaw_token_bucket_takes_total{result="backup"}[2m])
             ) > 0
             unless

@@ -286,24 +286,13 @@ groups:
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcallersrejected
 
-      # Seconds for which each node's certificate is valid in all. For a node that does not report that, it is what remained
-      # when the certificate appeared. The first one that Prometheus sees may be old: with over 14 days left, it counts
-      # as at least 168 days. This rule reads the previous value of the next one, so it must come first.
+      # Seconds for which each node's certificate is valid in all. It outlasts failing scrapes.
       - record: openclaw:node:certificate_lifetime
         expr: |
           max by (job, instance) (
             openclaw_tls_certificate_lifetime_seconds
               or on (job, instance)
-            (
-              openclaw_tls_certificate_expiry_timestamp_seconds
-                != on (job, instance) group_left () max by (job, instance) (last_over_time(openclaw:node:certificate_expiry[1d]))
-            ) - time()
-              or on (job, instance)
-            last_over_time(openclaw:node:certificate_lifetime[1d]) and on (job, instance) last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1d])
-              or on (job, instance)
-            clamp_min(openclaw_tls_certificate_expiry_timestamp_seconds - time() > 1209600, 14515200)
-              or on (job, instance)
-            openclaw_tls_certificate_expiry_timestamp_seconds - time()
+            last_over_time(openclaw_tls_certificate_lifetime_seconds[1d])
           )
 
       # Unix time at which each node's certificate expires. It outlasts failing scrapes, which an expired certificate causes.
@@ -325,7 +314,6 @@ groups:
               or
             last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800
               unless last_over_time(openclaw_tls_certificate_lifetime_seconds[1m]) <= 518400
-              unless changes(openclaw_tls_certificate_expiry_timestamp_seconds[96h]) > 0
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
         labels:

@@ -35,7 +35,7 @@ groups:
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
-      # A table can fill within minutes, so the rule looks ahead. Older nodes only report their rejections.
+      # A table can fill within minutes, so the rule looks ahead. Rejections reveal a burst between two scrapes.
       - alert: OpenClawReservationTableNearlyFull
         expr: |
           (

@@ -28,12 +28,11 @@ groups:
       - record: openclaw:node:seen_seconds_with_namespace
         expr: max by (job, namespace, instance, node, region, cluster) (timestamp(openclaw_build_info))
 
-      # Like `openclaw:node:info`, with the target's namespace. All rules join on this one. A node that has not been
-      # scraped since these rules were installed has no namespace.
+      # Like `openclaw:node:info`, with the target's namespace. All rules join on this one.
       - record: openclaw:node:info_with_namespace
         expr: |
           label_replace(group by (job, namespace, instance, node, region, cluster) (
-            topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds_with_namespace[1d]) or on (job, instance) openclaw:node:info)
+            topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
           ), "edge_cluster", "$1", "cluster", "(.*)")
 
       # Always 1. Present for each target that had gossip.vote: false when it was last scraped. Its loss needs no action.

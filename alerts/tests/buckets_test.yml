@@ -66,9 +66,9 @@ tests:
       - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/take/{limit}/{key}",status="200"}', values: '0+189x59 0+189x60'}
       - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/take/{limit}/{key}",status="429"}', values: '0x19 11+11x39 0+11x60'}
       - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/healthz",status="200"}', values: '0+10000x120'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="per-user",result="rejected"}', values: '0x19 10+10x39 0+10x60'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="per-ip",result="rejected"}', values: '0+1x120'}
-      - {series: 'openclaw_token_bucket_takes_total{job="old",instance="n1",bucket="per-job",result="rejected"}', values: '0+900x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="per-user",reason="rate_limited"}', values: '0x19 10+10x39 0+10x60'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="per-ip",reason="rate_limited"}', values: '0+1x120'}
+      - {series: 'openclaw_denials_total{job="old",instance="n1",bucket="per-job",reason="rate_limited"}', values: '0+900x120'}
       # n2: 4 %, n3: a third, but 0.08 a second; both refuse more on another route. old: every one of 0.12.
       - {series: 'openclaw_http_requests_total{job="edge",instance="n2",route="/v1/take",status="200"}', values: '0+960x50 0+960x69'}
       - {series: 'openclaw_http_requests_total{job="edge",instance="n2",route="/v1/take",status="429"}', values: '0+40x50 0+40x69'}
@@ -92,7 +92,7 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: "5.5% of requests are denied on edge-1"
-              description: "Node edge-1 (n1) is denying 5.5% of its requests. Limit with the most denials: per-user."
+              description: "Node edge-1 (n1) is denying 5.5% of its requests. Limit with the most denials: per-user (rate_limited)."
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
@@ -137,30 +137,30 @@ tests:
       - {series: 'openclaw_build_info{job="edge",instance="n4",node="edge-4",region="ap",version="1"}', values: '1 _ _ _ 1 _ _ _ 1 _ _ _ 1 _ _ _ 1 _ _ _ 1 _ _ _ 1 _ _ _ 1 _ _ _ 1'}
       - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
       # n1: dry holds 0.9 tokens from 5m to 10m. one holds 1.1. idle is dry, and nobody asks.
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="dry"}', values: '50x19 0.9x19 50x80'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="dry",result="rejected"}', values: '0+30x40 0+30x79'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="dry"}', values: '50x19 0.9x19 50x80'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="dry",reason="rate_limited"}', values: '0+30x40 0+30x79'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="dry",result="allowed"}', values: '0+30x120'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="one"}', values: '50x19 1.1x100'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="one",result="rejected"}', values: '0+30x120'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="idle"}', values: '50x19 0x100'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="idle",result="rejected"}', values: '80x120'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="one"}', values: '50x19 1.1x100'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="one",reason="rate_limited"}', values: '0+30x120'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="idle"}', values: '50x19 0x100'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="idle",reason="rate_limited"}', values: '80x120'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="idle",result="allowed"}', values: '0+30x120'}
       # probes has capacity 0, and denies by design.
       - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="dry"}', values: '50x120'}
       - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="probes",result="rejected"}', values: '0+1x120'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="probes",reason="rate_limited"}', values: '0+1x120'}
       # trap is a ban, whose only buckets are those of banned keys.
       - {series: 'openclaw_token_bucket_counted_total{job="edge",instance="n1",bucket="trap"}', values: '1x120'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="trap"}', values: '0x120'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="trap",result="rejected"}', values: '0+1x120'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="trap"}', values: '0x120'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="trap",reason="rate_limited"}', values: '0+1x120'}
       # n2: dips between scrapes. n3: dry, its backup serves, and a scrape fails. n4: dry, scraped once a minute.
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n2",bucket="dry"}', values: '50x19 0 50 0 50 0 50 0 50 0 50 0 50 0 50x80'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="dry",result="rejected"}', values: '0+30x120'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n3",bucket="dry"}', values: '0x20 stale 0x98'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n2",bucket="dry"}', values: '50x19 0 50 0 50 0 50 0 50 0 50 0 50 0 50x80'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n2",bucket="dry",reason="rate_limited"}', values: '0+30x120'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n3",bucket="dry"}', values: '0x20 stale 0x98'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n3",bucket="dry",result="backup"}', values: '0+0.3x20 stale 6+0.3x98'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n4",bucket="dry"}', values: '0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n4",bucket="dry",result="rejected"}', values: '0 _ _ _ 5 _ _ _ 9 _ _ _ 20 _ _ _ 30 _ _ _ 40 _ _ _ 50 _ _ _ 60 _ _ _ 70'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n4",bucket="dry"}', values: '0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0 _ _ _ 0'}
+      - {series: 'openclaw_denials_total{job="edge",instance="n4",bucket="dry",reason="rate_limited"}', values: '0 _ _ _ 5 _ _ _ 9 _ _ _ 20 _ _ _ 30 _ _ _ 40 _ _ _ 50 _ _ _ 60 _ _ _ 70'}
     promql_expr_test:
       - expr: &empty 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawTokenBucketEmpty",alertstate="firing"})'
         eval_time: 5m10s

@@ -264,8 +264,11 @@ tests:
       - {series: 'openclaw_config_drift{job="edge",instance="n2",bucket="b"}', values: '0x19 1x35 0x60'}
       # n1's certificate expires at 48h10m: from 10m on that is less than two days. n2's has expired.
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '173400x41 stale stale stale 173400x76'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n1"}', values: '604800x41 stale stale stale 604800x76'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n2"}', values: '-3600x120'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n2"}', values: '604800x120'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n3"}', values: '260000x120'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n3"}', values: '604800x120'}
     promql_expr_test:
       - {expr: &reload 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawReloadFailed",alertstate="firing"})', eval_time: 6m35s}
       - expr: *reload

@@ -43,7 +43,7 @@ tests:
           - {labels: '{job="edge",instance="n1",bucket="llm",reason="rate_limited"}', value: 6}
           - {labels: '{job="edge",instance="n1",bucket="api",reason="rate_limited"}', value: 1}
           - {labels: '{job="old",instance="n1",bucket="other",reason="undecided"}', value: 7}
-      - expr: round(openclaw:node:denial_rate) # the released rule leaves out waits
+      - expr: round(openclaw:node:denial_rate) # this rule leaves out waits
         eval_time: 11m
         exp_samples: [{labels: '{job="edge",instance="n1"}', value: 1}]
     alert_rule_test:

@@ -33,9 +33,9 @@ tests:
       - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n2",bucket="b"}', values: '10x21 20x8 stale 20x48'}
       - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n3",bucket="b"}', values: '10x22 20x17 stale 20x38'}
       - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="b"}', values: '100x80'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="b"}', values: '40 90 3 0 70 100x80'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n2",bucket="b"}', values: '100x30 stale 100x48'}
-      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n3",bucket="b"}', values: '0x39 stale 0 100x40'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n1",bucket="b"}', values: '40 90 3 0 70 100x80'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n2",bucket="b"}', values: '100x30 stale 100x48'}
+      - {series: 'openclaw_token_bucket_spendable_tokens{job="edge",instance="n3",bucket="b"}', values: '0x39 stale 0 100x40'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="b",result="allowed"}', values: '0+980x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="b",result="rejected"}', values: '0+20x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n3",bucket="b",result="rejected"}', values: '0x40 stale 0x40'}
@@ -53,6 +53,7 @@ tests:
       - {series: 'openclaw_config_mistakes{job="edge",instance="n1"}', values: '0x80'}
       - {series: 'openclaw_tls_last_reload_successful{job="edge",instance="n1"}', values: '1x80'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '7776000x80'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n1"}', values: '7776000x80'}
       - {series: 'openclaw_config_drift{job="edge",instance="n1",bucket="b"}', values: '0x80'}
       - {series: 'openclaw_store_fallback_active{job="edge",instance="n1"}', values: '0x40 1 1 0x38'}
       - {series: 'openclaw_reconcile_last_success_timestamp_seconds{job="edge",instance="n1"}', values: '0x20 300x20 600x40'}

@@ -1,7 +1,7 @@
 # What TestRecordedSituations does not show: exact delays and texts, and several clusters in one job. Trouble begins at 5m.
 # Cluster b is healthy, and shares the job and the names of cluster a.
-rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml, ../rules/compatibility.yml]
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict, openclaw-compatibility]
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
 evaluation_interval: 15s
 
 tests:
@@ -74,7 +74,7 @@ tests:
       - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m5s}
       - {expr: 'count(ALERTS{alertname="OpenClawMajorityLost",alertstate="firing"})', eval_time: 6m35s, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: a voter is down, and its peers are too old to name its region
+  - name: a voter is down, and no peer reports its region as unreachable
     interval: 15s
     input_series:
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x120'}
@@ -211,7 +211,6 @@ tests:
       - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n1"}', values: '1x19 -1x11 1x8 -1x9'}
       - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '0x19 2x11 0x8 2x9'}
     promql_expr_test:
-      - {expr: 'sum(openclaw:node:minority)', eval_time: 10m20s, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 10m20s}
       - {expr: 'count(openclaw:node:cut_off)', eval_time: 11m20s, exp_samples: [{labels: '{}', value: 1}]}
 
@@ -227,16 +226,12 @@ tests:
       - {series: 'openclaw_cluster_impaired_voters{job="other",instance="n1"}', values: '1x19 2x1 1x1 2x1 1x14'}
     promql_expr_test:
       - {expr: 'openclaw:node:cut_off', eval_time: 6m5s}
-      - expr: '{__name__=~"openclaw:node:unstable|openclaw:node:cut_off|openclaw:node:in_majority|openclaw:node:spare_voters|openclaw:node:minority"}'
+      - expr: '{__name__=~"openclaw:node:unstable|openclaw:node:cut_off|openclaw:node:in_majority"}'
         eval_time: 6m20s
         exp_samples:
           - {labels: 'openclaw:node:unstable{job="edge",instance="n1",region="eu",edge_cluster="a"}', value: 75}
           - {labels: 'openclaw:node:cut_off{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: -1}
-          - {labels: 'openclaw:node:spare_voters{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
-          - {labels: 'openclaw:node:minority{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
           - {labels: 'openclaw:node:in_majority{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 0}
-          - {labels: 'openclaw:node:spare_voters{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 0}
-          - {labels: 'openclaw:node:minority{job="other",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}
       - {expr: 'openclaw:node:cut_off', eval_time: 6m50s}
 
   - name: a node loses its majority briefly but often
@@ -361,7 +356,7 @@ tests:
   - name: Prometheus restarts with new rules
     interval: 15s
     input_series:
-      # What the rules of db8ef44 recorded last. It stays visible for five minutes.
+      # What the previous rules recorded last, with other labels. It stays visible for five minutes.
       - {series: 'openclaw:node:info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1'}
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '_ 1x12'}
       - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '_ 0x12'}

@@ -1,8 +1,8 @@
 # A join must use all of its labels. So n1 of job edge has two neighbors in another state: n2 of the same job, and n1 of
 # job old. Cluster a likewise has b of the same job, and a of job old.
 # Some cases give records as input, where one sample lasts five minutes. Pending alerts count.
-rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/data.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml, ../rules/compatibility.yml]
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-data, openclaw-majority, openclaw-stores, openclaw-strict, openclaw-compatibility]
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/data.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-data, openclaw-majority, openclaw-stores, openclaw-strict]
 evaluation_interval: 15s
 
 tests:
@@ -36,8 +36,6 @@ tests:
         exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",edge_cluster="a"}', value: 1}]
       - {<<: *only, expr: 'group without () (openclaw:node:cut_off)'}
       - {<<: *only, expr: 'group without () (openclaw:node:degraded)'}
-      - {<<: *only, expr: 'group without () (openclaw:node:minority)'}
-      - {<<: *only, expr: 'group without () (openclaw:node:spare_voters)'}
       - &one {expr: 'count(ALERTS{alertname="OpenClawMembersMissing"})', eval_time: 1m, exp_samples: [{value: 1}]}
       - {<<: *one, expr: 'count(ALERTS{alertname="OpenClawTokenBucketRefillLow"})'}
       - {<<: *one, expr: 'count(ALERTS{alertname="OpenClawSnapshotTooOld"})'}

@@ -1,6 +1,6 @@
-# edge-1 loads its data. edge-2 runs a release that has no metrics for loads.
-rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml, ../rules/compatibility.yml]
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict, openclaw-compatibility]
+# edge-1 loads its data.
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-majority, openclaw-stores, openclaw-strict]
 evaluation_interval: 15s
 
 tests:
@@ -30,7 +30,6 @@ tests:
       - {series: 'openclaw_build_info{job="other",instance="n2",node="edge-2",region="eu",cluster="c"}', values: '1x100'}
       - {series: 'openclaw_ready{job="other",instance="n2"}', values: '1x100'}
     promql_expr_test:
-      - {expr: 'sum(openclaw:node:minority)', eval_time: 24m, exp_samples: [{labels: '{}', value: 1}]}
       - expr: &paged group by (alertname) (count_over_time(ALERTS{alertname!="",severity="critical",alertstate="firing"}[1h]))
         eval_time: 18m30s
         exp_samples: []

@@ -6,8 +6,8 @@ tests:
   - name: each target has its newest names
     interval: 15s
     input_series:
-      # n1 was last scraped under older rules, and n2 is renamed.
-      - {series: 'openclaw:node:seen_seconds{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '0'}
+      # n1 is no longer scraped, and n2 is renamed.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1 stale'}
       - {series: 'openclaw_build_info{namespace="x",job="edge",instance="n2",node="edge-9",region="ap",cluster="b"}', values: '1 stale'}
       - {series: 'openclaw_build_info{namespace="x",job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '_ 1'}
       - {series: 'openclaw_build_info{namespace="y",job="old",instance="n1",node="old-1",region="eu",cluster="a"}', values: '1 1'}

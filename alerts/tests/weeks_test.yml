@@ -1,5 +1,5 @@
 # Certificates that last for weeks, in steps of 12 hours to keep the evaluations few.
-# Pending alerts count. Nodes of the jobs named old do not report the lifetime.
+# Pending alerts count.
 rule_files: [../rules/recording.yml, ../rules/cluster.yml]
 group_eval_order: [openclaw-recording, openclaw-cluster]
 evaluation_interval: 12h
@@ -18,31 +18,25 @@ tests:
       - {series: 'openclaw_build_info{job="week",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x64'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="week",instance="n1"}', values: '2764800x64'}
       - {series: 'openclaw_tls_certificate_lifetime_seconds{job="week",instance="n1"}', values: '604800x64'}
-      - {series: 'openclaw_build_info{job="old",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x64'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="old",instance="n1"}', values: '2764800x64'}
     promql_expr_test:
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 48h, exp_samples: []}
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 60h, exp_samples: [{labels: '{job="years"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 96h, exp_samples: [{labels: '{job="years"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 108h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 528h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 540h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 720h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 732h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 528h, exp_samples: [{labels: '{job="years"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 540h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 720h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateExpiring"})', eval_time: 732h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
       - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 600h, exp_samples: []}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 612h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 648h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 660h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 744h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}]}
-      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 756h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="old"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 612h, exp_samples: [{labels: '{job="years"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 648h, exp_samples: [{labels: '{job="years"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 660h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 744h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}]}
+      - {expr: 'group by (job) (ALERTS{alertname="OpenClawCertificateNotRenewed"})', eval_time: 756h, exp_samples: [{labels: '{job="years"}', value: 1}, {labels: '{job="months"}', value: 1}, {labels: '{job="week"}', value: 1}]}
 
   - name: a certificate of 90 days that is renewed after 60 is silent
     interval: 12h
     input_series:
       - {series: 'openclaw_build_info{job="new",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x6'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="new",instance="n1"}', values: '2505600x1 7862400x4'}
-      - {series: 'openclaw_build_info{job="old",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x6'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="old",instance="n1"}', values: '2505600x1 7862400x4'}
       - {series: 'openclaw_tls_certificate_lifetime_seconds{job="new",instance="n1"}', values: '7776000x6'}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertname=~"OpenClawCertificateExpiring|OpenClawCertificateNotRenewed"}[73h])', eval_time: 72h}

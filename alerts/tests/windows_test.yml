@@ -1,6 +1,6 @@
 # A window bridges failed scrapes for its length, and no longer. Pending alerts count.
-rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/data.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml, ../rules/compatibility.yml]
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-data, openclaw-majority, openclaw-stores, openclaw-strict, openclaw-compatibility]
+rule_files: [../rules/recording.yml, ../rules/buckets.yml, ../rules/cluster.yml, ../rules/data.yml, ../rules/majority.yml, ../rules/stores.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-data, openclaw-majority, openclaw-stores, openclaw-strict]
 evaluation_interval: 15s
 
 tests:
@@ -12,7 +12,8 @@ tests:
       - {series: 'openclaw_cluster_impaired_voters{job="edge",instance="n1"}', values: '2x8 stale'}
       - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="b"}', values: '10x8 stale'}
       - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="b"}', values: '10x8 stale'}
-      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '3600x8 stale'}
+      - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '150000x8 stale'}
+      - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n1"}', values: '604800x8 stale'}
       - {series: 'process_start_time_seconds{job="edge",instance="n1"}', values: '0x8 stale'}
       - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n1"}', values: '1x8 stale'}
       - {series: 'openclaw_reconcile_interval_seconds{job="edge",instance="n1"}', values: '1x8 stale'}
@@ -39,9 +40,7 @@ tests:
       - {<<: *bridged, expr: 'group(openclaw:node:degraded offset 30s) unless on () openclaw:node:degraded'}
       - {<<: *bridged, expr: 'group(openclaw:node:in_majority offset 30s) unless on () openclaw:node:in_majority'}
       - {<<: *bridged, expr: 'group(openclaw:node:loading offset 30s) unless on () openclaw:node:loading'}
-      - {<<: *bridged, expr: 'group(openclaw:node:minority offset 30s) unless on () openclaw:node:minority'}
       - {<<: *bridged, expr: 'group(openclaw:node:relayed offset 30s) unless on () openclaw:node:relayed'}
-      - {<<: *bridged, expr: 'group(openclaw:node:spare_voters offset 30s) unless on () openclaw:node:spare_voters'}
       - {<<: *bridged, expr: 'group(openclaw:region:unreachable offset 30s) unless on () openclaw:region:unreachable'}
       - {<<: *bridged, expr: 'group(openclaw:job:nodes_established{job="old"} offset 30s) unless on () openclaw:job:nodes_established{job="old"}'}
       - {<<: *bridged, expr: 'group(openclaw:bucket:configured_rate offset 30s) unless on () openclaw:bucket:configured_rate'}

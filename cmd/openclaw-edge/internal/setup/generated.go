@@ -12,7 +12,6 @@ var releasedTemplates = map[string]string{
 	"monitoring/grafana/openclaw-edge.json": "d599108bb9d6ab93fe63e543d28a9e10",
 	"monitoring/rules/buckets.yml":          "ed4eef5cd19dbc9079494bf824cf4351",
 	"monitoring/rules/cluster.yml":          "9699e544df52dfbd335137ff391f7b28",
-	"monitoring/rules/compatibility.yml":    "549af002128595550015e4ca7927fd43",
 	"monitoring/rules/data.yml":             "555bd9974917c5c8141228a5ab13f97f",
 	"monitoring/rules/majority.yml":         "b4722655355ffe0e0f075c5bd2c91582",
 	"monitoring/rules/recording.yml":        "4b11855c8e6981e02df0c2960c791177",

@@ -273,6 +273,22 @@ func TestOnlyUneditedRulesAreRegenerated(t *testing.T) {
 	warns(t, edited, outdated)
 }
 
+// An operator's own queries may read the records of a file that is no longer shipped.
+func TestRulesThatAreNoLongerShippedStayUntilTheyAreDeleted(t *testing.T) {
+	create(t, Options{Nodes: three, Monitor: "m"})
+	const retired, text = "monitoring/rules/retired.yml", "groups: []"
+	put(t, retired, text)
+	edit(t, stateFile, `"templates": {`, `"templates": {"`+retired+`": "`+digest(text)+`",`)
+	run(t, Options{})
+	contains(t, tree(t)[deployFile], digest(text)+" "+retired)
+
+	must(t, os.Remove("prod/"+retired))
+	run(t, Options{})
+	if files := tree(t); files[retired] != "" || strings.Contains(files[deployFile], retired) {
+		t.Errorf("%s is still deployed", retired)
+	}
+}
+
 func TestALostDirectoryIsRecoveredFromTheMachines(t *testing.T) {
 	create(t, Options{Nodes: []string{"ap=c", "eu=a", "us=b"}, Names: []string{"limits.example"}, Settings: Settings{Cluster: "main", MetricsPort: 9102}})
 	before := tree(t)
