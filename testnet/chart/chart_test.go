@@ -120,11 +120,11 @@ func TestMaxMemoryIsOffByDefault(t *testing.T) {
 	}
 }
 
-// Helm reads numbers as floats, and writes some with an exponent, which a node does not accept in a rate.
+// Helm reads numbers as floats, and writes some with an exponent, which a node accepts only in a rate.
 func TestNumbersReachTheNodeUnchanged(t *testing.T) {
 	for given, want := range map[string]string{
-		"0.00001": "0.00001", "1e-5": "0.00001", `"1e-05"`: "0.00001", "0.000011574": "0.000011574", "0.00000025": "0.00000025",
-		"0.0001": "0.0001", "0.5": "0.5", "999999.5": "999999.5", "1000000": "1000000", "1e6": "1000000", `"1e6"`: "1000000", "1/d": "1/d",
+		"0.00001": "1e-05", "1e-5": "1e-05", `"1e-05"`: `"1e-05"`, "0.000011574": "1.1574e-05", "0.00000025": "2.5e-07",
+		"0.0001": "0.0001", "0.5": "0.5", "999999.5": "999999.5", "1000000": "1000000", "1e6": "1000000", `"1e6"`: `"1e6"`, "1/d": "1/d",
 	} {
 		o := install(t, read(t, strings.ReplaceAll(`
 config:

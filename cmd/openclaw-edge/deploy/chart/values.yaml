@@ -4,7 +4,7 @@ fullnameOverride: "" # base name of all objects; default: RELEASE-edge. Changing
 
 # The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:
-  # compatibility_level: 2   # recommended: reject common mistakes, and take gossip.voters from replicas. Images up to 5391c9f reject it
+  # compatibility_level: 2   # recommended: reject common mistakes, and take gossip.voters from replicas
   version: 1 # increase with every change to the limits or their address lists
   region: default
   # cluster: default.openclaw   # default: NAMESPACE.RELEASE. It must be the same in all regions
@@ -15,7 +15,7 @@ config:
   # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; add audience, and see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
-    # voters: 3   # the number of pods in all regions; default at compatibility level 2: replicas. Images up to 5391c9f reject it
+    # voters: 3   # the number of pods in all regions; default at compatibility level 2: replicas
     keys: ["${GOSSIP_KEY}"]
     forget_after: 1h # remove members that have been unreachable for this long
   api: {token_env: OPENCLAW_API_TOKEN}

@@ -42,7 +42,7 @@ have an IP address. Without their names, one that starts first with a new volume
 {{- with include "openclaw-edge.internal.voters" . }}{{ $_ := set $gossip "voters" (int .) }}{{ end -}}
 {{- end -}}
 {{- $_ := set $config "gossip" (set $gossip "join" (concat $join ($gossip.join | default list))) -}}
-{{- include "openclaw-edge.internal.decimalRates" (toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .)))) -}}
+{{- toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .))) -}}
 {{- end }}
 
 {{- /* voters is the default of gossip.voters at compatibility level 2. With no replicas, it stays as it was, so that the pods keep their votes as they
@@ -55,20 +55,6 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- else -}}
 {{- $before := get ((lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .)).data | default dict) "edge.yaml" | fromYaml -}}
 {{- ($before.gossip).voters | default "" -}}
-{{- end -}}
-{{- end }}
-
-{{- /* decimalRates rewrites the rates in a config file that have an exponent. toYaml writes 0.00001 as 1e-05, which older nodes reject. */}}
-{{- define "openclaw-edge.internal.decimalRates" -}}
-{{- $pattern := `^([ -]*refill_rate: )"?(\d+(?:\.(\d+))?[eE]([-+]?\d{1,2}))"?$` -}}
-{{- range $i, $line := splitList "\n" . -}}
-{{- if and (contains "refill_rate" $line) (regexMatch $pattern $line) -}}
-{{- $number := regexReplaceAll $pattern $line "${2}" | float64 -}}
-{{- $fraction := regexReplaceAll $pattern $line "${3}" -}}
-{{- $exponent := regexReplaceAll $pattern $line "${4}" | float64 -}}
-{{- $line = printf "%s%.*f" (regexReplaceAll $pattern $line "${1}") (sub (len $fraction) $exponent | max 0) $number -}}
-{{- end -}}
-{{- if $i }}{{ "\n" }}{{ end }}{{ $line -}}
 {{- end -}}
 {{- end }}
 
@@ -114,7 +100,7 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- $limits }}{{ include "openclaw-edge.internal.lists" (dict "names" (uniq $names) "lists" (.config.networks | default dict) "files" (.files | default dict)) -}}
 {{- end }}
 
-{{- /* redisPort is the port for Redis clients, or empty. `helm upgrade --reuse-values` from an older chart has no value redis. */}}
+{{- /* redisPort is the port for Redis clients, or empty. The value redis can be missing: `helm upgrade --reuse-values` never adds a default. */}}
 {{- define "openclaw-edge.internal.redisPort" -}}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- /*
 A running node ignores an invalid file, and then fails at its next start. So a Job checks the new file with the new image before an upgrade.
-`helm upgrade --reuse-values` from an older chart has no value checks.
+The value checks can be missing: `helm upgrade --reuse-values` never adds a default.
 */}}
 {{- if ne (toString (.Values.checks).config) "false" }}
 {{- $name := printf "%s-check" (include "openclaw-edge.internal.name" .) }}
