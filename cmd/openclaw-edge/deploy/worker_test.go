@@ -224,16 +224,13 @@ func (w *worker) deniesProblems(t *testing.T) {
 	}
 }
 
-// denialProblems are error responses that count as denials. Some have a reason, and others only a
-// detail, as older nodes send them.
+// denialProblems are error responses that count as denials.
 var denialProblems = []struct {
 	status int
 	fields string
 }{
 	{403, `"detail":"unpaid","reason":"blocked"`},
-	{403, `"detail":"org=acme is blocked: unpaid"`},
 	{400, `"detail":"too much","reason":"exceeds_capacity"`},
-	{400, `"detail":"7 tokens are more than the capacity"`},
 }
 
 // problemServer returns the URL of a stand-in for a node that answers every request with one problem.

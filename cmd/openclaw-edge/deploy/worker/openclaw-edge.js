@@ -36,15 +36,8 @@ class Distance {
 /** Milliseconds to skip a failed node before one request probes it. */
 const pause = 2_000;
 
-/**
- * Returns the reason if a problem is a denial. Older nodes send no reason.
- * @param {{reason?: string, code?: string, status?: number, detail?: string}} problem
- */
-function denialOf({ reason, code, status, detail = "" }) {
-  const words = code ? "" : detail;
-  if (reason === "blocked" || (status === 403 && words.includes(" is blocked: "))) return "blocked";
-  if (reason === "exceeds_capacity" || (status === 400 && words.includes("more than the capacity"))) return "exceeds_capacity";
-}
+/** Reports whether an error response is a denial. @param {{reason?: string}} problem */
+const isDenial = ({ reason }) => reason === "blocked" || reason === "exceeds_capacity";
 
 /** Reports whether a key is too long for a bucket, or is a dot segment. @param {string} key */
 const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);
@@ -243,13 +236,13 @@ class Cluster {
       // In a rolling restart, the nodes that failed before are back when the next one fails.
       if (wasUp && !answer) for (const state of failedBefore) state.doubted ||= !state.timedOut;
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
-      const misdirected = hasCode(answer?.body, "no_route", "nothing is at this path");
+      const misdirected = answer?.body.code === "no_route";
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);
       } else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
         // Throw on a wrong token or limit: failing open would silently allow everything.
-        if (answer.body.detail && (home || !denialOf(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+        if (answer.body.detail && (home || !isDenial(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
         return { ...answer, node };
       } else left.delete(node);
     }
@@ -423,7 +416,7 @@ async function post(url, headers, signal) {
   /** @type {any} */
   const body = await response.json().catch(() => ({}));
   if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
-  if (status === 503 && hasCode(body, "loading", "loading its data")) throw new Error(body.detail);
+  if (status === 503 && body.code === "loading") throw new Error(body.detail);
   if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
   return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
 }
@@ -436,9 +429,4 @@ function throttledLog() {
     next.set(subject, Date.now() + 10_000);
     console.warn(`openclaw-edge: ${subject} failed: ${reason?.cause ?? reason}`);
   };
-}
-
-/** Older nodes send no code, only words. @param {any} body @param {string} code @param {string} words */
-function hasCode(body, code, words) {
-  return body?.code ? body.code === code : `${body?.detail}`.includes(words);
 }

@@ -72,17 +72,16 @@ class Client {
         const discard = (late) => this.#undo.get(late)?.();
         if (!queue)
             return (0, waiting_js_1.repeat)(() => this.take(limit, key, options), { deadline, signal }, discard);
-        const plain = await callOf("take", limit, key, options);
+        const call = await callOf("take", limit, key, options);
         const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
-        const call = { ...plain };
         const waiter = new queue_js_1.Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
         const attempt = async (probe) => {
             const result = await this.#turn(limit, waiter, probe);
-            if (result?.allowed && (0, idempotency_js_1.isGenerated)(call.key)) {
+            if (result.allowed && (0, idempotency_js_1.isGenerated)(call.key)) {
                 call.inDoubt = false;
                 this.#undo.set(result, () => this.#refundLater(call));
             }
-            return result ?? this.#take(limit, { ...plain }, { open: false });
+            return result;
         };
         try {
             const claim = (0, waiting_js_1.claimOf)({ bucket, key }, options, deadline);
@@ -114,16 +113,17 @@ class Client {
         let strict = false;
         let granter;
         const attempt = async (probe = false) => {
-            const turn = waiter && (await this.#turn(limit, waiter, probe));
-            if (queued && turn?.allowed) {
-                queued.inDoubt = false;
-                strict = Boolean(queued.strict);
-                granter = waiter?.node;
-            }
-            if (turn)
+            if (queued && waiter) {
+                const turn = await this.#turn(limit, waiter, probe);
+                if (turn.allowed) {
+                    queued.inDoubt = false;
+                    strict = Boolean(queued.strict);
+                    granter = waiter.node;
+                }
                 return turn;
+            }
             const call = newCall();
-            const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
+            const result = await this.#reserve(limit, call, amounts);
             if (result.allowed)
                 strict = Boolean(call.strict);
             granter = call.granter;
@@ -212,7 +212,7 @@ class Client {
     }
     async [symbols_js_1.takeDescribed](limit, { path, description }, refundable) {
         const call = { method: "POST", path, description, key: refundable ? (0, idempotency_js_1.generateKey)() : undefined };
-        const result = await this.#take(limit, call, { valid: (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status) });
+        const result = await this.#take(limit, call, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
         const taken = Date.now();
         const refund = async () => {
             if (result.again === undefined || Date.now() > taken + idempotency_js_1.rememberedFor)
@@ -226,10 +226,10 @@ class Client {
         };
         return { result, refund, observe: result.body.observe ? this.#observer.watch(call, result.body.observe) : undefined };
     }
-    async #take(limit, call, options) {
+    async #take(limit, call, valid) {
         let result;
         try {
-            return (result = await this.#decide(limit, call, options));
+            return (result = await this.#decide(limit, call, valid));
         }
         finally {
             if ((0, idempotency_js_1.isGenerated)(call.key)) {
@@ -241,11 +241,11 @@ class Client {
             }
         }
     }
-    async #reserve(limit, call, { amounts, open }) {
-        const result = await this.#decide(limit, call, { open }).catch((error) => {
+    async #reserve(limit, call, amounts) {
+        const result = await this.#decide(limit, call).catch((error) => {
             if (error.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
                 throw error;
-            return this.#decide(limit, Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false, silent: [] }), { open });
+            return this.#decide(limit, Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false, silent: [] }));
         });
         if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
             this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, call, amounts));
@@ -253,7 +253,7 @@ class Client {
         return result;
     }
     #turn(limit, waiter, probe) {
-        return waiter.attempt(probe).then((answer) => answer && (0, result_js_1.resultOf)(limit, answer), (error) => this.#degrade(limit, error, false));
+        return waiter.attempt(probe).then((answer) => (0, result_js_1.resultOf)(limit, answer), (error) => this.#degrade(limit, error, false));
     }
     #refundLater(take) {
         this.#backlog.add(() => this.#refund(take));
@@ -262,12 +262,12 @@ class Client {
         const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, headers, once: !key, first: granter };
         await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
-    async #decide(limit, call, { valid = result_js_1.isDecision, open = this.#open } = {}) {
+    async #decide(limit, call, valid = result_js_1.isDecision) {
         try {
             return (0, result_js_1.resultOf)(limit, await this.#cluster.ask(call, valid));
         }
         catch (error) {
-            return this.#degrade(limit, error, open);
+            return this.#degrade(limit, error, this.#open);
         }
     }
     #degrade(limit, error, open) {

@@ -129,7 +129,7 @@ class Cluster {
             const { status, headers } = reply;
             const body = (0, nodes_js_1.parseObject)(reply.text);
             const detail = typeof body.detail === "string" ? body.detail : errors_js_1.noDetail;
-            const code = (0, errors_js_1.codeOf)(status, body);
+            const code = (0, errors_js_1.codeOf)(body);
             const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== errors_js_1.noDetail);
             const served = status < 500 && valid(body, status);
             const declined = status === 503 && (0, errors_js_1.isDeclined)(code);
@@ -142,11 +142,7 @@ class Cluster {
                 call.granter = this.#nodes.indexOf(node);
                 this.#noteGrant(call, node);
             }
-            if (call.newRoute && code === "no_route") {
-                fail("it lacks this route; upgrade the node", true);
-                continue;
-            }
-            if (!served && (isForeign(status, body) || code === "no_route") && lastResort) {
+            if (!served && isMisdirected(status, body) && lastResort) {
                 misdirected = new errors_js_1.RequestError(status, detail, headers, code);
                 continue;
             }
@@ -161,7 +157,7 @@ class Cluster {
             }
             if (served || rejected)
                 call.silent &&= call.silent.filter((other) => other !== name);
-            if (served || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, code: body.code, status, detail })))
+            if (served || (rejected && (0, protocol_js_1.isDenial)(body)))
                 return { status, headers, body };
             if (rejected)
                 throw new errors_js_1.RequestError(status, detail, headers, code);
@@ -180,7 +176,7 @@ class Cluster {
         if (status === 200)
             return;
         const body = (0, nodes_js_1.parseObject)(text);
-        throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, errors_js_1.codeOf)(status, body));
+        throw new errors_js_1.RequestError(status, body.detail ?? errors_js_1.noDetail, headers, (0, errors_js_1.codeOf)(body));
     }
     #inUse() {
         const nodes = this.#nodes;
@@ -208,8 +204,8 @@ class Cluster {
             throw error;
         });
         const body = (0, nodes_js_1.parseObject)(text);
-        if (isForeign(status, body) && lastResort)
-            throw Object.assign(new Error(`${status}: ${errors_js_1.noDetail}`), { unsent: true });
+        if (isMisdirected(status, body) && lastResort)
+            throw Object.assign(new Error(`${status}: ${body.detail ?? errors_js_1.noDetail}`), { unsent: true });
         if (body.queue === "unavailable")
             node.avoid(true);
         else if ("allowed" in body)
@@ -244,7 +240,7 @@ class Cluster {
 }
 exports.Cluster = Cluster;
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
-const isForeign = (status, body) => status >= 400 && status < 500 && !body.detail && !("allowed" in body);
+const isMisdirected = (status, body) => body.code === "no_route" || (status >= 400 && status < 500 && !body.detail && !("allowed" in body));
 const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");
 function takeRecords({ path, description }, route) {
     if (description || path.length > maxTakeRecord || !route.test(path))

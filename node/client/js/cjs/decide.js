@@ -48,21 +48,10 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                     throw tooLarge();
                 if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts)
                     throw error;
-                const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys = all } = error.headers;
+                const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys } = error.headers;
                 learned.set(subject, all?.split(/[, ]+/).filter(Boolean));
                 learned.set(keysSubject, ofKeys?.split(/[, ]+/).filter(Boolean));
             }
-        }
-    }
-    async function takeFree(request) {
-        try {
-            return await take(request);
-        }
-        catch (error) {
-            if (!(isRequestError(error) && !error.code && error.detail.includes("cost must be an integer from 1")))
-                throw error;
-            if (Object.values(request.price.amounts ?? {}).some(Boolean))
-                return take({ ...request, price: { ...request.price, cost: 1 } });
         }
     }
     function checkAddress(incoming, { allowed, body }, isDefaultKey) {
@@ -87,10 +76,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             size.capacity = size.refillRate = undefined;
         const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
         try {
-            const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
-            if (!taken)
-                return { headers: {} };
-            const { result, refund, observe } = taken;
+            const { result, refund, observe } = await take({ who: who || {}, price, incoming, preflight });
             const needs = learned.get(subject)?.some((name) => name !== keyed);
             if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
                 return unidentified();
@@ -114,7 +100,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             if (!isRequestError(error))
                 throw error;
             if (error.status === 422 || (error.status === 400 && incomplete))
-                return preflight ? { headers: {} } : unidentified();
+                return unidentified();
             if (error.status === 414 || error.status === 431)
                 return refuse(431, "the request's URL or headers are too large");
             throw new Error(error.message, { cause: error });

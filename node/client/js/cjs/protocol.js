@@ -1,16 +1,10 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.pause = void 0;
-exports.denialOf = denialOf;
+exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.isDenial = exports.pause = void 0;
 exports.digest = digest;
 exports.pause = 2_000;
-function denialOf({ reason, code, status, detail = "" }) {
-    const words = code ? "" : detail;
-    if (reason === "blocked" || (status === 403 && words.includes(" is blocked: ")))
-        return "blocked";
-    if (reason === "exceeds_capacity" || (status === 400 && words.includes("more than the capacity")))
-        return "exceeds_capacity";
-}
+const isDenial = ({ reason }) => reason === "blocked" || reason === "exceeds_capacity";
+exports.isDenial = isDenial;
 const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);
 exports.needsHash = needsHash;
 async function digest(text) {

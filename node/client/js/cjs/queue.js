@@ -9,13 +9,11 @@ const protocol_js_1 = require("./protocol.js");
 const result_js_1 = require("./result.js");
 const longestWait = 10 * 60_000;
 const grace = 5_000;
-const heldAfter = 1_000;
 class Waiter {
     #nodes;
     #headers;
     #call;
     #config;
-    #cutOff = false;
     #until = 0;
     constructor(call, config) {
         call.key ??= (0, idempotency_js_1.generateKey)();
@@ -24,12 +22,8 @@ class Waiter {
         this.#headers = headersOf(config.queue);
     }
     async attempt(probe) {
-        this.#cutOff = false;
         this.#until = probe ? performance.now() : this.#config.deadline;
-        const answer = await firstAnswer(this.#rotation(), (target) => this.#send(target), result_js_1.isDecision);
-        if (!answer && this.#cutOff)
-            throw new errors_js_1.UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
-        return answer;
+        return firstAnswer(this.#rotation(), (target) => this.#send(target), result_js_1.isDecision);
     }
     get node() {
         return this.#nodes?.at(-1);
@@ -54,16 +48,13 @@ class Waiter {
         const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
         const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal, requireReady };
         call.inDoubt = true;
-        const heldAt = performance.now() + heldAfter;
         const answer = await cluster.sendTo(node, queued).catch((error) => {
             call.inDoubt = queued.inDoubt || !error.unsent;
-            this.#cutOff ||= performance.now() >= heldAt && !error.unsent && !error.silent;
             throw error;
         });
-        this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
         call.strict = "x-ratelimit-timeout" in answer.headers;
         delete answer.headers["x-ratelimit-timeout"];
-        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !(0, errors_js_1.isDeclined)((0, errors_js_1.codeOf)(answer.status, answer.body))) || answer.body.reason === "undecided";
+        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !(0, errors_js_1.isDeclined)(answer.body.code)) || answer.body.reason === "undecided";
         if (answer.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
             return answer;
         Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });
@@ -88,13 +79,12 @@ async function control(cluster, request, field) {
     const send = ({ node, requireReady }) => cluster.sendTo(node, { ...request, requireReady, method: "POST", timeout: grace });
     const valid = (body, status) => status === 429 || typeof body[field] === "number";
     const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
-    if (answer && answer.status !== 200)
+    if (answer.status !== 200)
         throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers, answer.body.code);
-    return Number(answer?.body[field] ?? 0);
+    return Number(answer.body[field]);
 }
 async function firstAnswer(targets, send, valid) {
     const failures = [];
-    let older = false;
     let declined;
     for (const target of targets) {
         const { node } = target;
@@ -107,21 +97,16 @@ async function firstAnswer(targets, send, valid) {
             continue;
         }
         const detail = detailOf(answer);
-        const code = (0, errors_js_1.codeOf)(status, body);
         const rejected = status >= 400 && status < 500 && status !== 429;
-        if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, code: body.code, status, detail })))
+        if (valid(body, status) || (rejected && (0, protocol_js_1.isDenial)(body)))
             return answer;
-        if (code === "no_route")
-            older = true;
-        else if (rejected)
-            throw new errors_js_1.RequestError(status, detail, headers, code);
-        else
-            failures.push(`nodes[${node}]: ${status}: ${detail}`);
+        if (rejected)
+            throw new errors_js_1.RequestError(status, detail, headers, (0, errors_js_1.codeOf)(body));
+        failures.push(`nodes[${node}]: ${status}: ${detail}`);
     }
     if (declined)
         return declined;
-    if (!older)
-        throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+    throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
 }
 const detailOf = ({ body }) => (typeof body.detail === "string" ? body.detail : "unexpected response");
 const clamp = (ms) => (ms > 1 ? Math.min(Math.ceil(ms), longestWait) : 1);

@@ -43,7 +43,7 @@ function rankingCall(options) {
     return { method: "GET", path: `/v1/ranking?${given.map(([name, value]) => `${name}=${(0, protocol_js_1.encode)(`${value}`)}`).join("&")}` };
 }
 async function readRatings(cluster, call) {
-    const { status, headers, body } = await cluster.ask({ ...call, newRoute: true }, (body, status) => status === 200 && Array.isArray(body.ratings));
+    const { status, headers, body } = await cluster.ask(call, (body, status) => status === 200 && Array.isArray(body.ratings));
     if (status !== 200)
         throw new errors_js_1.RequestError(status, body.detail, headers, body.code);
     return { ratings: body.ratings.map(ratingOf), next: body.next };

@@ -3,7 +3,6 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.isDecision = void 0;
 exports.resultOf = resultOf;
 exports.degradedResult = degradedResult;
-const protocol_js_1 = require("./protocol.js");
 const never = 2 ** 31 - 1;
 const isDecision = (body, status) => (status === 200 && body.allowed === true) || (status === 429 && body.allowed === false);
 exports.isDecision = isDecision;
@@ -16,7 +15,7 @@ function resultOf(limit, { status, headers, body }) {
         allowed,
         ...(body.again !== undefined && { again: body.again }),
         ...(body.spent && { spent: body.spent }),
-        reason: allowed ? undefined : (body.reason ?? (0, protocol_js_1.denialOf)({ code: body.code, status, detail: body.detail }) ?? "rate_limited"),
+        reason: allowed ? undefined : body.reason,
         degraded: false,
         retryAfterMs: allowed ? 0 : wait,
         limit: body.limit || limit,

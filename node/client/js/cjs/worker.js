@@ -139,13 +139,13 @@ class Cluster {
                 for (const state of failedBefore)
                     state.doubted ||= !state.timedOut;
             time -= Math.min(share, Date.now() - began);
-            const misdirected = hasCode(answer?.body, "no_route", "nothing is at this path");
+            const misdirected = answer?.body.code === "no_route";
             if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
                 this.#unready.set(node, Date.now() + protocol_js_1.pause);
                 last.add(node);
             }
             else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
-                if (answer.body.detail && (home || !(0, protocol_js_1.denialOf)(answer.body)))
+                if (answer.body.detail && (home || !(0, protocol_js_1.isDenial)(answer.body)))
                     throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
                 return { ...answer, node };
             }
@@ -296,7 +296,7 @@ async function post(url, headers, signal) {
     const body = await response.json().catch(() => ({}));
     if ([413, 414, 431].includes(status))
         body.detail ??= `${status}`;
-    if (status === 503 && hasCode(body, "loading", "loading its data"))
+    if (status === 503 && body.code === "loading")
         throw new Error(body.detail);
     if (status === 500 || !(body.detail || "allowed" in body || "id" in body))
         throw new Error(`unexpected response with status ${status}`);
@@ -310,7 +310,4 @@ function throttledLog() {
         next.set(subject, Date.now() + 10_000);
         console.warn(`openclaw-edge: ${subject} failed: ${reason?.cause ?? reason}`);
     };
-}
-function hasCode(body, code, words) {
-    return body?.code ? body.code === code : `${body?.detail}`.includes(words);
 }

@@ -115,17 +115,16 @@ export class Client {
     const discard = (/** @type {Result} */ late) => this.#undo.get(late)?.();
     if (!queue) return repeat(() => this.take(limit, key, options), { deadline, signal }, discard);
 
-    const plain = await callOf("take", limit, key, options);
+    const call = await callOf("take", limit, key, options);
     const bucket = await pathOf(prefixOf("reserve", limit), key); // takes and reservations share a line
-    const call = { ...plain };
     const waiter = new Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
     const attempt = async (/** @type {boolean} */ probe) => {
       const result = await this.#turn(limit, waiter, probe);
-      if (result?.allowed && isGenerated(call.key)) {
+      if (result.allowed && isGenerated(call.key)) {
         call.inDoubt = false;
         this.#undo.set(result, () => this.#refundLater(call));
       }
-      return result ?? this.#take(limit, { ...plain }, { open: false });
+      return result;
     };
     try {
       const claim = claimOf({ bucket, key }, options, deadline);
@@ -140,7 +139,7 @@ export class Client {
    * @param {string} limit  The limit that has the queue.
    * @param {Key} key
    * @param {number} duration  Milliseconds. It is rounded up to at least 1, and capped at 10 minutes.
-   * @returns {Promise<number>} The milliseconds left, or 0 if the nodes are too old to have queues.
+   * @returns {Promise<number>} The milliseconds left.
    */
   async pause(limit, key, duration) {
     return pauseQueue(this.#cluster, await pathOf(prefixOf("wait/pause", limit), key), duration);
@@ -151,7 +150,7 @@ export class Client {
    * @param {string} limit  The limit that has the queue, or another limit of its group.
    * @param {Key} key
    * @param {number} remaining  It is rounded down. A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
-   * @returns {Promise<number>} The tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+   * @returns {Promise<number>} The tokens by which the bucket was lowered.
    */
   async reportRemaining(limit, key, remaining) {
     return reportToQueue(this.#cluster, await pathOf(prefixOf("wait/report", limit), key), remaining);
@@ -184,15 +183,17 @@ export class Client {
     /** @type {number | undefined} */
     let granter;
     const attempt = async (probe = false) => {
-      const turn = waiter && (await this.#turn(limit, waiter, probe));
-      if (queued && turn?.allowed) {
-        queued.inDoubt = false;
-        strict = Boolean(queued.strict);
-        granter = waiter?.node;
+      if (queued && waiter) {
+        const turn = await this.#turn(limit, waiter, probe);
+        if (turn.allowed) {
+          queued.inDoubt = false;
+          strict = Boolean(queued.strict);
+          granter = waiter.node;
+        }
+        return turn;
       }
-      if (turn) return turn;
       const call = newCall();
-      const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
+      const result = await this.#reserve(limit, call, amounts);
       if (result.allowed) strict = Boolean(call.strict);
       granter = call.granter;
       return result;
@@ -311,7 +312,7 @@ export class Client {
   async [takeDescribed](limit, { path, description }, refundable) {
     /** @type {import("./transport.js").Call} */
     const call = { method: "POST", path, description, key: refundable ? generateKey() : undefined };
-    const result = await this.#take(limit, call, { valid: (body, status) => status === 204 || isDecision(body, status) });
+    const result = await this.#take(limit, call, (body, status) => status === 204 || isDecision(body, status));
     const taken = Date.now();
     const refund = async () => {
       if (result.again === undefined || Date.now() > taken + rememberedFor) call.key = undefined; // the nodes have no record
@@ -326,12 +327,12 @@ export class Client {
   /**
    * Refunds a take that no node has allowed, although an attempt may have counted. A caller's own key is left to the caller, who may have used it
    * before, or may retry it.
-   * @param {string} limit @param {import("./transport.js").Call} call @param {{valid?: typeof isDecision, open?: boolean}} [options]
+   * @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} [valid]
    */
-  async #take(limit, call, options) {
+  async #take(limit, call, valid) {
     let result;
     try {
-      return (result = await this.#decide(limit, call, options));
+      return (result = await this.#decide(limit, call, valid));
     } finally {
       if (isGenerated(call.key)) {
         const key = result?.again === undefined ? undefined : call.key;
@@ -341,11 +342,11 @@ export class Client {
     }
   }
 
-  /** @param {string} limit @param {import("./transport.js").Call} call @param {{amounts: string[], open: boolean}} options */
-  async #reserve(limit, call, { amounts, open }) {
-    const result = await this.#decide(limit, call, { open }).catch((error) => {
+  /** @param {string} limit @param {import("./transport.js").Call} call @param {string[]} amounts */
+  async #reserve(limit, call, amounts) {
+    const result = await this.#decide(limit, call).catch((error) => {
       if (error.status !== 409 || !isGenerated(call.key)) throw error;
-      return this.#decide(limit, Object.assign(call, { key: generateKey(), inDoubt: false, silent: [] }), { open }); // the first attempt's reservation has expired
+      return this.#decide(limit, Object.assign(call, { key: generateKey(), inDoubt: false, silent: [] })); // the first attempt's reservation has expired
     });
     if (call.inDoubt && isGenerated(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
       this.#backlog.add(releaseJob(this.#cluster, call, amounts));
@@ -353,9 +354,9 @@ export class Client {
     return result;
   }
 
-  /** Returns nothing if no node has queues. Failing open would release all waiters at once. @param {string} limit @param {Waiter} waiter @param {boolean} probe */
+  /** An outage is a denial, because failing open would release all waiters at once. @param {string} limit @param {Waiter} waiter @param {boolean} probe */
   #turn(limit, waiter, probe) {
-    return waiter.attempt(probe).then((answer) => answer && resultOf(limit, answer), (error) => this.#degrade(limit, error, false));
+    return waiter.attempt(probe).then((answer) => resultOf(limit, answer), (error) => this.#degrade(limit, error, false));
   }
 
   /** @param {import("./transport.js").Call} take */
@@ -369,12 +370,12 @@ export class Client {
     await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 
-  /** @param {string} limit @param {import("./transport.js").Call} call @param {{valid?: typeof isDecision, open?: boolean}} [options] */
-  async #decide(limit, call, { valid = isDecision, open = this.#open } = {}) {
+  /** @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} [valid] */
+  async #decide(limit, call, valid = isDecision) {
     try {
       return resultOf(limit, await this.#cluster.ask(call, valid));
     } catch (error) {
-      return this.#degrade(limit, error, open);
+      return this.#degrade(limit, error, this.#open);
     }
   }
 

@@ -4,7 +4,7 @@ import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { Homes, Node, inOrder, parseObject, ranks, trialNode } from "./nodes.js";
-import { denialOf } from "./protocol.js";
+import { isDenial } from "./protocol.js";
 import { gatedPart } from "./window.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
@@ -154,7 +154,7 @@ export class Cluster {
       const { status, headers } = reply;
       const body = parseObject(reply.text);
       const detail = typeof body.detail === "string" ? body.detail : noDetail;
-      const code = codeOf(status, body);
+      const code = codeOf(body);
       const rejected = (status >= 400 && status < 500) || (status === 507 && detail !== noDetail); // 507: no room for a vote
       const served = status < 500 && valid(body, status);
       const declined = status === 503 && isDeclined(code);
@@ -167,11 +167,7 @@ export class Cluster {
         call.granter = this.#nodes.indexOf(node);
         this.#noteGrant(call, node);
       }
-      if (call.newRoute && code === "no_route") {
-        fail("it lacks this route; upgrade the node", true);
-        continue;
-      }
-      if (!served && (isForeign(status, body) || code === "no_route") && lastResort) {
+      if (!served && isMisdirected(status, body) && lastResort) {
         misdirected = new RequestError(status, detail, headers, code);
         continue;
       }
@@ -183,7 +179,7 @@ export class Cluster {
         continue;
       }
       if (served || rejected) call.silent &&= call.silent.filter((other) => other !== name);
-      if (served || (rejected && denialOf({ reason: body.reason, code: body.code, status, detail }))) return { status, headers, body };
+      if (served || (rejected && isDenial(body))) return { status, headers, body };
       if (rejected) throw new RequestError(status, detail, headers, code);
       fail(`${status}: ${detail}`, declined);
     }
@@ -202,7 +198,7 @@ export class Cluster {
     const { status, headers, text } = await this.#inUse().transport.send(call);
     if (status === 200) return;
     const body = parseObject(text);
-    throw new RequestError(status, body.detail ?? noDetail, headers, codeOf(status, body));
+    throw new RequestError(status, body.detail ?? noDetail, headers, codeOf(body));
   }
 
   /** Returns the node that gets most calls. @returns {Node} */
@@ -239,7 +235,7 @@ export class Cluster {
       throw error;
     });
     const body = parseObject(text);
-    if (isForeign(status, body) && lastResort) throw Object.assign(new Error(`${status}: ${noDetail}`), { unsent: true });
+    if (isMisdirected(status, body) && lastResort) throw Object.assign(new Error(`${status}: ${body.detail ?? noDetail}`), { unsent: true });
     if (body.queue === "unavailable") node.avoid(true);
     else if ("allowed" in body) node.avoid(false);
     node.noteReadiness({ status, headers, text });
@@ -277,8 +273,8 @@ export class Cluster {
 /** @param {import("./transport.js").Call} call */
 const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
 
-/** Reports whether a response is a rejection that no node has sent. @param {number} status @param {any} body */
-const isForeign = (status, body) => status >= 400 && status < 500 && !body.detail && !("allowed" in body);
+/** Reports whether a response shows that a URL is wrong: it has a wrong path, or is not a node's. @param {number} status @param {any} body */
+const isMisdirected = (status, body) => body.code === "no_route" || (status >= 400 && status < 500 && !body.detail && !("allowed" in body));
 
 /** Reports whether a call concerns an earlier one. An unready node may have the only record of that. @param {import("./transport.js").Call} call */
 const followsUp = (call) => namesReservation(call) || call.replayOnly || call.path.startsWith("/v1/refund/");

@@ -91,20 +91,10 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       } catch (error) {
         if (description.length > maxDescription && isProxyRejection(error)) throw tooLarge();
         if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
-        const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys = all } = error.headers; // older nodes do not tell them apart
+        const { "x-ratelimit-needs": all, "x-ratelimit-key-needs": ofKeys } = error.headers;
         learned.set(subject, all?.split(/[, ]+/).filter(Boolean));
         learned.set(keysSubject, ofKeys?.split(/[, ]+/).filter(Boolean));
       }
-    }
-  }
-
-  /** Older nodes reject a cost of 0. The request is then served without a take, unless it has amounts to pay. @param {Take} request */
-  async function takeFree(request) {
-    try {
-      return await take(request);
-    } catch (error) {
-      if (!(isRequestError(error) && !error.code && error.detail.includes("cost must be an integer from 1"))) throw error;
-      if (Object.values(request.price.amounts ?? {}).some(Boolean)) return take({ ...request, price: { ...request.price, cost: 1 } });
     }
   }
 
@@ -134,9 +124,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     if (preflight && size && Object.values(size).includes(undefined)) size.capacity = size.refillRate = undefined;
     const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
     try {
-      const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
-      if (!taken) return { headers: {} };
-      const { result, refund, observe } = taken;
+      const { result, refund, observe } = await take({ who: who || {}, price, incoming, preflight });
       const needs = learned.get(subject)?.some((name) => name !== keyed);
       // Unless a node has reported conditions, every key is required, even during an outage.
       if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
@@ -156,7 +144,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
       return verdict;
     } catch (error) {
       if (!isRequestError(error)) throw error;
-      if (error.status === 422 || (error.status === 400 && incomplete)) return preflight ? { headers: {} } : unidentified(); // older nodes know no preflights
+      if (error.status === 422 || (error.status === 400 && incomplete)) return unidentified();
       if (error.status === 414 || error.status === 431) return refuse(431, "the request's URL or headers are too large");
       // Frameworks would send the status of a RequestError to the client, but a wrong token or limit is the server's fault.
       throw new Error(error.message, { cause: error });

@@ -3,7 +3,7 @@
 
 import { plainAddress } from "./address.js";
 
-/** The length of a description that nodes of every release and common proxies accept. */
+/** The length of a description that nodes and common proxies accept. */
 export const maxDescription = 8000;
 
 /** The maximum length of a take's URL and description together. It leaves room for a JWT of 16 KiB. */

@@ -14,7 +14,7 @@ export class RequestError extends EdgeError {
     this.status = status;
     /** The node's explanation. */
     this.detail = detail;
-    /** Identifies the error, whatever its wording. It may be missing if the error is not from a current node. */
+    /** Identifies the error, whatever its wording. It is missing if the error is not from a node. */
     this.code = code;
     /** The rate limit headers of the response. */
     this.headers = headers;
@@ -34,18 +34,8 @@ export class OutcomeUnknownError extends EdgeError {
 /** The detail of a response that has none, and so is not a node's. */
 export const noDetail = "unexpected response";
 
-/**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer.
- * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
- */
-export function codeOf(status, { code, detail }) {
-  if (typeof code === "string") return code;
-  if (typeof detail !== "string") return;
-  if (status === 404 && detail.startsWith("nothing is at this path")) return "no_route";
-  if (status === 410 && detail.includes("reservation expired")) return "reservation_expired";
-  if (status === 503 && detail.includes("loading its data")) return "loading";
-  if (detail.includes("nothing was ") || (status === 503 && detail.includes("has reached its maximum"))) return "not_applied";
-}
+/** Returns the code of an error response. A proxy's may have a number there. @param {{code?: unknown}} problem */
+export const codeOf = ({ code }) => (typeof code === "string" ? code : undefined);
 
 /** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
 export const isDeclined = (code) => code === "not_applied" || code === "loading";

@@ -26,7 +26,8 @@ export const needsRepeat = (body) => body.applied === false && "again" in body;
 export const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWith("/v1/reserve/");
 
 /**
- * Puts the key where older nodes ignore it. A refund, a reset or a replay does something else without its key, so that goes where they reject it.
+ * Puts the key in the body or a header, which keeps it out of access logs. A refund, a reset or a replay does something else without its key, so
+ * that goes in the query, which no proxy drops.
  * @param {Call} call @returns {Partial<Call> | undefined}
  */
 export function placeKey(call) {

@@ -1,4 +1,4 @@
-// Warnings about mistakes that earlier versions accepted silently, and that therefore cannot be errors.
+// Warnings about options that have no effect. They are no errors, so that an application that has one still starts.
 
 /** What to use instead of options of express-rate-limit and other limiters. @type {Record<string, string>} */
 const hints = {

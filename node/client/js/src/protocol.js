@@ -1,15 +1,8 @@
 /** Milliseconds to skip a failed node before one request probes it. */
 export const pause = 2_000;
 
-/**
- * Returns the reason if a problem is a denial. Older nodes send no reason.
- * @param {{reason?: string, code?: string, status?: number, detail?: string}} problem
- */
-export function denialOf({ reason, code, status, detail = "" }) {
-  const words = code ? "" : detail;
-  if (reason === "blocked" || (status === 403 && words.includes(" is blocked: "))) return "blocked";
-  if (reason === "exceeds_capacity" || (status === 400 && words.includes("more than the capacity"))) return "exceeds_capacity";
-}
+/** Reports whether an error response is a denial. @param {{reason?: string}} problem */
+export const isDenial = ({ reason }) => reason === "blocked" || reason === "exceeds_capacity";
 
 /** Reports whether a key is too long for a bucket, or is a dot segment. @param {string} key */
 export const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);

@@ -1,8 +1,8 @@
-// Calls to /v1/wait. Their duration says nothing about a node's health, and older nodes lack the routes, so they do not use Cluster.ask.
+// Calls to /v1/wait. Their duration says nothing about a node's health, so they do not use Cluster.ask.
 
 import { RequestError, UnavailableError, codeOf, isDeclined } from "./errors.js";
 import { generateKey, isGenerated, placeKey } from "./idempotency.js";
-import { denialOf } from "./protocol.js";
+import { isDenial } from "./protocol.js";
 import { isDecision } from "./result.js";
 
 /**
@@ -14,7 +14,6 @@ import { isDecision } from "./result.js";
 
 const longestWait = 10 * 60_000; // ms that a node accepts
 const grace = 5_000; // ms for a response, beyond the wait
-const heldAfter = 1_000; // ms; a wait that fails later than this was probably in a queue
 
 /** A take or a reservation that waits in a queue. All of its attempts have one idempotency key. */
 export class Waiter {
@@ -23,7 +22,6 @@ export class Waiter {
   #headers;
   #call;
   #config;
-  #cutOff = false; // a node has held this attempt, so polling would bypass its queue
   #until = 0; // when this attempt ends
 
   /**
@@ -38,15 +36,12 @@ export class Waiter {
   }
 
   /**
-   * Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer.
+   * Waits once, beginning with the node after the previous attempt's.
    * @param {boolean} probe  Whether to wait for only 1 ms.
    */
   async attempt(probe) {
-    this.#cutOff = false;
     this.#until = probe ? performance.now() : this.#config.deadline;
-    const answer = await firstAnswer(this.#rotation(), (target) => this.#send(target), isDecision);
-    if (!answer && this.#cutOff) throw new UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
-    return answer;
+    return firstAnswer(this.#rotation(), (target) => this.#send(target), isDecision);
   }
 
   /** The position of the node that was asked last. */
@@ -75,16 +70,13 @@ export class Waiter {
     const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
     const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal, requireReady };
     call.inDoubt = true; // in case the caller cancels
-    const heldAt = performance.now() + heldAfter;
     const answer = await cluster.sendTo(node, queued).catch((error) => {
       call.inDoubt = queued.inDoubt || !error.unsent;
-      this.#cutOff ||= performance.now() >= heldAt && !error.unsent && !error.silent;
       throw error;
     });
-    this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
     call.strict = "x-ratelimit-timeout" in answer.headers;
     delete answer.headers["x-ratelimit-timeout"]; // not for the application's own clients
-    call.inDoubt = queued.inDoubt || (answer.status >= 500 && !isDeclined(codeOf(answer.status, answer.body))) || answer.body.reason === "undecided";
+    call.inDoubt = queued.inDoubt || (answer.status >= 500 && !isDeclined(answer.body.code)) || answer.body.reason === "undecided";
     if (answer.status !== 409 || !isGenerated(call.key)) return answer;
     Object.assign(call, { key: generateKey(), inDoubt: false }); // the node has undone a grant that it could not deliver
     if (replaced) throw new Error("409 for a new idempotency key");
@@ -92,13 +84,13 @@ export class Waiter {
   }
 }
 
-/** Returns the milliseconds left, or 0 if only older nodes answer. @param {Cluster} cluster @param {string} path @param {number} duration */
+/** Returns the milliseconds left. @param {Cluster} cluster @param {string} path @param {number} duration */
 export async function pauseQueue(cluster, path, duration) {
   if (typeof duration !== "number") throw new TypeError("openclaw-edge: pause requires a duration, in milliseconds");
   return control(cluster, { path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` } }, "paused_for_ms");
 }
 
-/** Returns the tokens by which the bucket was lowered, or 0 if only older nodes answer. @param {Cluster} cluster @param {string} path @param {number} remaining */
+/** Returns the tokens by which the bucket was lowered. @param {Cluster} cluster @param {string} path @param {number} remaining */
 export async function reportToQueue(cluster, path, remaining) {
   if (typeof remaining !== "number" || !Number.isSafeInteger(Math.floor(remaining))) {
     throw new TypeError("openclaw-edge: reportRemaining requires a finite number of tokens; parse the provider's header first");
@@ -107,7 +99,7 @@ export async function reportToQueue(cluster, path, remaining) {
 }
 
 /**
- * Makes a call that concerns a queue as a whole, and returns a field of the response, or 0 if only older nodes answer.
+ * Makes a call that concerns a queue as a whole, and returns a field of the response.
  * @param {Cluster} cluster @param {Pick<Call, "path" | "waiting">} request @param {string} field
  */
 async function control(cluster, request, field) {
@@ -115,18 +107,17 @@ async function control(cluster, request, field) {
   /** @type {typeof isDecision} */
   const valid = (body, status) => status === 429 || typeof body[field] === "number";
   const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
-  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers, answer.body.code);
-  return Number(answer?.body[field] ?? 0);
+  if (answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers, answer.body.code);
+  return Number(answer.body[field]);
 }
 
 /**
- * Returns the first success or denial, or nothing if only older nodes answer. A denial by a node that cannot serve the queue is the last resort.
+ * Returns the first success or denial. A denial by a node that cannot serve the queue is the last resort.
  * @param {Iterable<Target>} targets @param {(target: Target) => Promise<Answer>} send @param {typeof isDecision} valid
  */
 async function firstAnswer(targets, send, valid) {
   /** @type {string[]} */
   const failures = [];
-  let older = false;
   let declined;
   for (const target of targets) {
     const { node } = target;
@@ -138,15 +129,13 @@ async function firstAnswer(targets, send, valid) {
       continue;
     }
     const detail = detailOf(answer);
-    const code = codeOf(status, body);
     const rejected = status >= 400 && status < 500 && status !== 429;
-    if (valid(body, status) || (rejected && denialOf({ reason: body.reason, code: body.code, status, detail }))) return answer;
-    if (code === "no_route") older = true;
-    else if (rejected) throw new RequestError(status, detail, headers, code);
-    else failures.push(`nodes[${node}]: ${status}: ${detail}`);
+    if (valid(body, status) || (rejected && isDenial(body))) return answer;
+    if (rejected) throw new RequestError(status, detail, headers, codeOf(body));
+    failures.push(`nodes[${node}]: ${status}: ${detail}`);
   }
   if (declined) return declined;
-  if (!older) throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+  throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
 }
 
 /** @param {Answer} answer @returns {string} */

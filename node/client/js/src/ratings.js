@@ -76,7 +76,7 @@ export function rankingCall(options) {
 
 /** @param {Cluster} cluster @param {Call} call @returns {Promise<Ranking>} */
 export async function readRatings(cluster, call) {
-  const { status, headers, body } = await cluster.ask({ ...call, newRoute: true }, (body, status) => status === 200 && Array.isArray(body.ratings));
+  const { status, headers, body } = await cluster.ask(call, (body, status) => status === 200 && Array.isArray(body.ratings));
   if (status !== 200) throw new RequestError(status, body.detail, headers, body.code);
   return { ratings: body.ratings.map(ratingOf), next: body.next };
 }

@@ -16,7 +16,7 @@ export function releaseJob(cluster, call, amounts) {
     if (!id) {
       call.only = targets[0];
       const { status, body } = await cluster.ask(call, (body, status) => [400, 404, 409].includes(status) || isDecision(body, status));
-      if (status === 409 || status === 400) return; // it has ended, or the node is too old
+      if (status === 409 || status === 400) return; // it has ended, or is invalid
       if (body.reason !== "undecided") targets.shift();
       id = body.id;
       if (!id && targets.length > 0) throw unconfirmed();

@@ -1,5 +1,3 @@
-import { denialOf } from "./protocol.js";
-
 /**
  * @typedef {object} Result  The decision on a take or a reservation.
  * @property {boolean} allowed
@@ -29,7 +27,7 @@ export function resultOf(limit, { status, headers, body }) {
     allowed,
     ...(body.again !== undefined && { again: body.again }),
     ...(body.spent && { spent: body.spent }),
-    reason: allowed ? undefined : (body.reason ?? denialOf({ code: body.code, status, detail: body.detail }) ?? "rate_limited"),
+    reason: allowed ? undefined : body.reason,
     degraded: false,
     retryAfterMs: allowed ? 0 : wait,
     limit: body.limit || limit,

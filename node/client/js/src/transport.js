@@ -11,7 +11,6 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {string} [description]  The value of X-RateLimit-Request.
  * @property {boolean} [once]  The call must not be repeated if it may have counted, unless the cluster honors its key.
  * @property {boolean} [idempotent]  Every node counts the call once, however often it is repeated.
- * @property {boolean} [newRoute]  Older nodes lack the route, so their 404 moves the call to the next node.
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.

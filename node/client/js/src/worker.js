@@ -8,7 +8,7 @@
 // promises, because Cloudflare does not let one request await another's I/O.
 
 import { Distance } from "./distance.js";
-import { denialOf, digest, encode, isRateLimitHeader, needsHash, pause } from "./protocol.js";
+import { digest, encode, isDenial, isRateLimitHeader, needsHash, pause } from "./protocol.js";
 
 const defaultTimeout = 500; // ms, which the nodes share; a distant one gets more
 const idleAfter = 5_000; // ms without a call, after which all failures may be outdated
@@ -192,13 +192,13 @@ class Cluster {
       // In a rolling restart, the nodes that failed before are back when the next one fails.
       if (wasUp && !answer) for (const state of failedBefore) state.doubted ||= !state.timedOut;
       time -= Math.min(share, Date.now() - began); // a late timer must not use up the time of the last resort
-      const misdirected = hasCode(answer?.body, "no_route", "nothing is at this path");
+      const misdirected = answer?.body.code === "no_route";
       if (requireReady && answer?.fields["x-ratelimit-not-ready"]) {
         this.#unready.set(node, Date.now() + pause);
         last.add(node);
       } else if (answer && !(misdirected && queue.slice(1).some((other) => last.has(other)))) {
         // Throw on a wrong token or limit: failing open would silently allow everything.
-        if (answer.body.detail && (home || !denialOf(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+        if (answer.body.detail && (home || !isDenial(answer.body))) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
         return { ...answer, node };
       } else left.delete(node);
     }
@@ -372,7 +372,7 @@ async function post(url, headers, signal) {
   /** @type {any} */
   const body = await response.json().catch(() => ({}));
   if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
-  if (status === 503 && hasCode(body, "loading", "loading its data")) throw new Error(body.detail);
+  if (status === 503 && body.code === "loading") throw new Error(body.detail);
   if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
   return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
 }
@@ -385,9 +385,4 @@ function throttledLog() {
     next.set(subject, Date.now() + 10_000);
     console.warn(`openclaw-edge: ${subject} failed: ${reason?.cause ?? reason}`);
   };
-}
-
-/** Older nodes send no code, only words. @param {any} body @param {string} code @param {string} words */
-function hasCode(body, code, words) {
-  return body?.code ? body.code === code : `${body?.detail}`.includes(words);
 }

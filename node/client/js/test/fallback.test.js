@@ -25,7 +25,7 @@ async function clientThatLearns(t, needs, keyNeeds) {
   let calls = 0;
   const node = await fakeNode(t, (_, res) => {
     if (calls++ > 0) res.writeHead(502).end();
-    else res.writeHead(428, { "X-RateLimit-Needs": needs, ...(keyNeeds !== undefined && { "X-RateLimit-Key-Needs": keyNeeds }) }).end('{"detail": "more attributes"}');
+    else res.writeHead(428, { "X-RateLimit-Needs": needs, "X-RateLimit-Key-Needs": keyNeeds }).end('{"detail": "more attributes"}');
   });
   const client = new Client({ nodes: [node], onFailure: "open", timeout: 60_000 });
   t.after(() => client.close());

@@ -10,7 +10,7 @@ import * as forExpress from "openclaw-edge/express";
 import { rateLimit } from "openclaw-edge/hono";
 import { FakeClient } from "openclaw-edge/testing";
 import { clientBehind, networkTest } from "../src/address.js";
-import { allow, fakeNode, listen } from "./helpers.js";
+import { fakeNode, listen } from "./helpers.js";
 
 test("an unknown option gets one warning", (t) => {
   const warn = t.mock.method(console, "warn", () => {});
@@ -52,7 +52,7 @@ test("the fake allows, denies and fails on request", async () => {
 });
 
 test("a stall of the event loop is not a failure of the node", async (t) => {
-  const node = new Worker(`const server = require("node:http").createServer((req, res) => res.writeHead(429).end('{"allowed":false}'));
+  const node = new Worker(`const server = require("node:http").createServer((req, res) => res.writeHead(429).end('{"allowed":false,"reason":"rate_limited"}'));
     server.listen(0, "127.0.0.1", () => require("node:worker_threads").parentPort.postMessage(server.address().port));`, { eval: true });
   t.after(() => node.terminate());
   const client = new Client({ nodes: [`http://127.0.0.1:${(await once(node, "message"))[0]}`], onFailure: "open", timeout: 1500, onError() {} });
@@ -73,18 +73,6 @@ test("every function may be async", async (t) => {
   const nodes = [await fakeNode(t, (req) => req.socket.destroy())];
   await new Client({ nodes, onFailure: "open", onError: (error) => Promise.reject(error) }).take("l", "ann");
   assert.match(await warned, /onError threw/);
-});
-
-test("free requests and preflights are served with an older node", async (t) => {
-  const node = await fakeNode(t, (req, res) => {
-    if (req.url.includes("cost=0")) res.writeHead(400).end('{"detail":"cost must be an integer from 1 to 9"}');
-    else if (req.url.includes("cost=1")) allow(req, res);
-    else res.writeHead(422).end("{}");
-  });
-  const client = new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 });
-  const request = new Request("http://app.test/", { method: "OPTIONS", headers: { origin: "null", "access-control-request-method": "PUT" } });
-  for (const options of [{ cost: 0 }, { skipPreflight: true }]) assert.ok((await client.decideRequest("l", request, options)).allowed);
-  assert.match((await client.decideRequest("l", request, { cost: 0, amounts: { tokens: 5 } })).result.body.key, /cost=1&tokens=5/);
 });
 
 test("a stream that does not count is refunded when it begins", async (t) => {

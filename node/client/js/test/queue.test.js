@@ -10,9 +10,9 @@ import { connect as fetching } from "../src/transport.js";
 import { listen } from "./helpers.js";
 
 const granted = [200, { allowed: true, id: "r", again: false, applied: true }];
-const denied = (ms) => [429, { allowed: false, retry_after_ms: ms }];
-const older = [404, { detail: "nothing is at this path; see /" }];
-const failed = [503, { detail: "nothing was taken" }];
+const denied = (ms) => [429, { allowed: false, reason: "rate_limited", retry_after_ms: ms }];
+const noRoute = [404, { code: "no_route", detail: "nothing is at this path" }];
+const failed = [503, { code: "not_applied", detail: "nothing was taken" }];
 const broken = (req) => void req.socket.destroy();
 const queued = { queue: {}, maxWait: Infinity };
 const options = { timeout: 60_000 };
@@ -91,19 +91,18 @@ test("a take that may have counted is refunded if the wait ends in a denial", op
 });
 
 test("a queued call never fails open", options, async (t) => {
-  for (const reply of [failed, (req) => (req.url.includes("/wait/") ? older : failed)]) {
-    const { client } = await cluster(t, [reply]);
-    for (const method of ["wait", "reserve"]) {
-      const { allowed, degraded } = await client[method]("l", "k", { queue: {}, maxWait: 20 }, (reservation) => reservation);
-      assert.deepEqual([allowed, degraded], [false, true]);
-    }
+  const { client } = await cluster(t, [failed]);
+  for (const method of ["wait", "reserve"]) {
+    const { allowed, degraded } = await client[method]("l", "k", { queue: {}, maxWait: 20 }, (reservation) => reservation);
+    assert.deepEqual([allowed, degraded], [false, true]);
   }
 });
 
-test("older nodes are polled until one is upgraded", options, async (t) => {
-  const { client, routes } = await cluster(t, [older, older, denied(1), older, granted]);
-  await client.wait("l", "k", queued);
-  assert.deepEqual(routes(), ["a wait/take", "b wait/take", "a take", "a wait/take", "b wait/take"]);
+test("a URL with a wrong path is an error", options, async (t) => {
+  const { client, routes } = await cluster(t, [noRoute]);
+  await assert.rejects(client.wait("l", "k", queued), { code: "no_route" });
+  await assert.rejects(client.pause("l", "k", 5), { code: "no_route" });
+  assert.deepEqual(routes(), ["a wait/take", "a wait/pause"]);
 });
 
 test("a scope with only a deadline polls", options, async (t) => {
@@ -130,9 +129,9 @@ test("invalid options and rejected requests are errors", options, async (t) => {
   await assert.rejects(client.wait("l", "k", { ...queued, idempotencyKey: "own" }), { status: 409 });
 });
 
-test("a pause returns the time left, or 0 from older nodes", options, async (t) => {
-  const { client } = await cluster(t, [older, [200, { paused_for_ms: 9 }], older, older, failed]);
-  assert.deepEqual([await client.pause("l", "k", 5), await client.pause("l", "k", 5)], [9, 0]);
+test("a pause fails over, and returns the time left", options, async (t) => {
+  const { client } = await cluster(t, [failed, [200, { paused_for_ms: 9 }], failed]);
+  assert.equal(await client.pause("l", "k", 5), 9);
   await assert.rejects(client.pause("l", "k", 5), { name: "UnavailableError" });
 });
 
@@ -162,10 +161,10 @@ test("long waits", { ...options, concurrency: true }, (t) => Promise.all([
     await client.wait("l", "k", queued);
     assert.ok(routes().every((route) => route[0] === "a"));
   }),
-  t.test("a wait that a proxy cuts off returns to the queue instead of polling", async (t) => {
-    const replies = [() => sleep(1_100).then(() => [504, {}]), () => older, () => granted];
+  t.test("a wait that a proxy cuts off moves to the next node", async (t) => {
+    const replies = [() => sleep(1_100).then(() => [504, {}]), () => granted];
     const { client, routes } = await cluster(t, [(req) => (req.url === "/healthz" ? failed : replies.shift()())]);
     await client.wait("l", "k", queued);
-    assert.deepEqual(routes().filter((route) => route.endsWith("take")), ["a wait/take", "b wait/take", "a wait/take"]);
+    assert.deepEqual(routes().filter((route) => route.endsWith("take")), ["a wait/take", "b wait/take"]);
   }),
 ]));

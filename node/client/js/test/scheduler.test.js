@@ -66,7 +66,7 @@ test("a line asks again before a long Retry-After", () => {
 });
 
 test("a queued reservation is settled on the node that has granted it", async () => {
-  const unavailable = { status: 429, headers: {}, text: '{"allowed": false, "queue": "unavailable"}' };
+  const unavailable = { status: 429, headers: {}, text: '{"allowed": false, "reason": "rate_limited", "queue": "unavailable"}' };
   const settledOn = [];
   const connect = ({ hostname }) => ({
     async send({ path }) {
@@ -232,8 +232,8 @@ test("an outage ends all overdue jobs", () => {
 });
 
 test("held jobs are rate limited only by a node, and share one listener of their signal", async () => {
-  const denied = { status: 429, headers: {}, text: '{"allowed": false, "retry_after_ms": 1000}' };
-  const starting = { status: 503, headers: {}, text: '{"detail": "nothing was counted"}' };
+  const denied = { status: 429, headers: {}, text: '{"allowed": false, "reason": "rate_limited", "retry_after_ms": 1000}' };
+  const starting = { status: 503, headers: {}, text: '{"code": "not_applied", "detail": "nothing was counted"}' };
   for (const [how, want, wantCalls] of [["deadline", "rate_limited", 2], ["outage", "degraded", 2], ["cancel", "AbortError", 1], ["close", "degraded", 1]]) {
     const answers = [];
     const client = clientOf(() => new Promise((resolve) => answers.push(resolve)), { maxWaits: 1, onError() {} });

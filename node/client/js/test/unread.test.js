@@ -15,7 +15,7 @@ function withOneSlot() {
       onSettled(path);
       return reply(200, { id: "a" });
     }
-    if (held) return reply(429, { allowed: false });
+    if (held) return reply(429, { allowed: false, reason: "rate_limited" });
     held = true;
     return reply(200, { allowed: true, id: "a" });
   }

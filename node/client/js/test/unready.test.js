@@ -13,7 +13,7 @@ function simulate(t, states) {
         return { status: 404, headers: {}, text: states[host] };
       }
       if (states[host] === "unready" && requireReady) {
-        return { status: 503, headers: { "x-ratelimit-not-ready": "1" }, text: '{"detail":"nothing was counted"}' };
+        return { status: 503, headers: { "x-ratelimit-not-ready": "1" }, text: '{"code":"not_applied","detail":"nothing was counted"}' };
       }
       served.push(host);
       return { status: path.startsWith("/v1/refund/") ? 204 : 200, headers: {}, text: '{"allowed":true,"limit":"l"}' };
@@ -34,7 +34,7 @@ test("a refund without a key goes to the node of its take", async (t) => {
   assert.deepEqual(served, ["a", "b", "a", "b"]);
 });
 
-for (const b of ["404 page not found", '{"detail":"nothing is at this path"}']) {
+for (const b of ["404 page not found", '{"code":"no_route","detail":"nothing is at this path"}']) {
   test(`an unready node decides after ${b}`, async (t) => {
     const states = { a: "unready", b };
     const { client, served } = simulate(t, states);

@@ -78,7 +78,7 @@ function simulate(t, states, timeout) {
   t.mock.method(AbortSignal, "timeout", (ms) => ({ ms, aborted: false }));
   const served = [];
   t.mock.method(globalThis, "fetch", async ({ host, pathname }, { headers, signal }) => {
-    if (states[host] === "wrong") return Response.json({ detail: "nothing is at this path" }, { status: 404 });
+    if (states[host] === "wrong") return Response.json({ code: "no_route", detail: "nothing is at this path" }, { status: 404 });
     if (states[host].code) return Response.json(states[host], { status: states[host].status });
     const latency = states[host] === "unready" ? 1 : states[host];
     if (pathname === "/readyz") return latency > signal.ms ? Promise.reject(new Error("timeout")) : new Response(); // concurrent with a take

@@ -99,7 +99,7 @@ export declare class Client {
      * @param {string} limit  The limit that has the queue.
      * @param {Key} key
      * @param {number} duration  Milliseconds. It is rounded up to at least 1, and capped at 10 minutes.
-     * @returns {Promise<number>} The milliseconds left, or 0 if the nodes are too old to have queues.
+     * @returns {Promise<number>} The milliseconds left.
      */
     pause(limit: string, key: Key, duration: number): Promise<number>;
     /**
@@ -107,7 +107,7 @@ export declare class Client {
      * @param {string} limit  The limit that has the queue, or another limit of its group.
      * @param {Key} key
      * @param {number} remaining  It is rounded down. A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
-     * @returns {Promise<number>} The tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+     * @returns {Promise<number>} The tokens by which the bucket was lowered.
      */
     reportRemaining(limit: string, key: Key, remaining: number): Promise<number>;
     /**

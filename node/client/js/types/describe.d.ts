@@ -1,4 +1,4 @@
-/** The length of a description that nodes of every release and common proxies accept. */
+/** The length of a description that nodes and common proxies accept. */
 export declare const maxDescription = 8000;
 /** The maximum length of a take's URL and description together. It leaves room for a JWT of 16 KiB. */
 export declare const maxDescribed = 28000;

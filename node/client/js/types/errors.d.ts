@@ -8,7 +8,7 @@ export declare class RequestError extends EdgeError {
     status: number;
     /** The node's explanation. */
     detail: string;
-    /** Identifies the error, whatever its wording. It may be missing if the error is not from a current node. */
+    /** Identifies the error, whatever its wording. It is missing if the error is not from a node. */
     code: string | undefined;
     /** The rate limit headers of the response. */
     headers: Record<string, string>;
@@ -26,13 +26,9 @@ export declare class OutcomeUnknownError extends EdgeError {
 }
 /** The detail of a response that has none, and so is not a node's. */
 export declare const noDetail = "unexpected response";
-/**
- * Returns the code of an error response. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer.
- * @param {number} status @param {{code?: unknown, detail?: unknown}} problem
- */
-export declare function codeOf(status: number, { code, detail }: {
+/** Returns the code of an error response. A proxy's may have a number there. @param {{code?: unknown}} problem */
+export declare const codeOf: ({ code }: {
     code?: unknown;
-    detail?: unknown;
-}): string | undefined;
+}) => string | undefined;
 /** Reports whether the code of a server error guarantees that the call changed nothing. @param {string} [code] */
 export declare const isDeclined: (code?: string) => code is "loading" | "not_applied";

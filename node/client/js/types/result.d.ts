@@ -1,3 +1,17 @@
+/**
+ * @typedef {object} Result  The decision on a take or a reservation.
+ * @property {boolean} allowed
+ * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node or the fallback denied the request.
+ * @property {boolean} degraded  No node answered, so `onFailure` or `fallback` decided.
+ * @property {boolean} [again]  An earlier request with the same idempotency key was allowed, so this one consumed nothing.
+ * @property {Record<string, number>} [spent]  What each quota of a spending chain has paid.
+ * @property {number} retryAfterMs  0 if allowed, and Infinity if waiting does not help.
+ * @property {string} limit  For a group, the limit that is closest to empty.
+ * @property {number | undefined} remaining  Tokens left, if the node reported them.
+ * @property {number | undefined} capacity
+ * @property {Record<string, string>} headers  RateLimit, Retry-After and related headers, by lower-case name.
+ * @property {Record<string, any>} body  The node's response.
+ */
 export type Result = {
     allowed: boolean;
     /**

@@ -88,7 +88,7 @@ for (const [name, server] of Object.entries(servers)) {
   });
 
   test(`${name}: a block and a cost above the capacity are denials`, async (t) => {
-    const node = await fakeNode(t, (req, res) => res.writeHead(403).end('{"detail":"user=ann is blocked: unpaid"}'));
+    const node = await fakeNode(t, (req, res) => res.writeHead(403).end('{"reason":"blocked","detail":"user=ann is blocked: unpaid"}'));
     const blocked = await request(await start(t, { limit: "two", nodes: [node] }));
     assert.deepEqual([blocked.status, blocked.headers["x-ratelimit-reason"], blocked.text.includes("unpaid")], [403, "blocked", false]);
     const costly = await request(await start(t, { limit: "two", cost: 3 }));
