@@ -103,16 +103,7 @@ class Answer(NamedTuple):
 
     @property
     def code(self) -> str:
-        """The code of an error. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer."""
-        if "code" in self.body:
-            return str(self.body["code"])
-        if self.status == 404 and self.detail.startswith("nothing is at this path"):
-            return "no_route"
-        if self.status == 410 and "reservation expired" in self.detail:
-            return "reservation_expired"
-        if "nothing was " in self.detail or (self.status == 503 and "has reached its maximum" in self.detail):
-            return "not_applied"
-        return ""
+        return str(self.body.get("code", ""))
 
     @property
     def unconfirmed(self) -> bool:
@@ -142,7 +133,7 @@ class Request:
         return not (self.home or self.replay_only or node in self.silent)
 
     def encode(self) -> tuple[str, bytes | None, dict[str, str]]:
-        """Returns the URL, the body and the headers. Older nodes ignore the key, but reject that of a replay."""
+        """Returns the URL, the body and the headers. A replay needs its key, so that goes in the query, which no proxy drops."""
         if not self.key:
             return self.url, None, {}
         if self.replay_only:
@@ -852,9 +843,8 @@ def denial(answer: Answer) -> HTTPException:
             headers["x-should-retry"] = "false"
         advice = f"try again in {seconds} s" if seconds else "retrying will not help"
         return HTTPException(429, f'rate limit "{answer.body.get("limit")}" exceeded; {advice}', headers)
-    # Return 403, as callers would retry a 500. Older nodes send no reason. The detail is for operators only.
-    says_blocked = "code" not in answer.body and " is blocked: " in answer.detail
-    if answer.status == 403 and (answer.body.get("reason") == "blocked" or says_blocked):
+    # Return 403, as callers would retry a 500. The detail is for operators only.
+    if answer.status == 403 and answer.body.get("reason") == "blocked":
         return HTTPException(403, "rate limiter: this customer is blocked")
     log.error("rate limit check failed: %s", answer.detail)  # failing open on a wrong token or limit would silently allow everything
     return HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.detail}")

@@ -19,7 +19,6 @@ from flask import Flask
 from starlette.websockets import WebSocketDisconnect
 
 from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, address_key, django, flask
-from openclaw_edge._failover import Response
 from openclaw_edge.fastapi import rate_limit
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
 
@@ -223,14 +222,6 @@ def test_refund_raises_nothing_in_an_outage(caplog):
     limiter.fail()
     asyncio.run(decision.refund())
     assert "could not refund" in caplog.text
-
-
-@pytest.mark.parametrize(("tokens", "costs"), [(0, []), (5, ["1"])])
-def test_cost_of_zero_with_an_older_node(tokens, costs):
-    limiter, rejection = FakeClient(), Response(400, {}, {"detail": "cost must be an integer from 1 to 1000000000000"})
-    limiter._send = lambda send: rejection if "cost=0" in send.target else limiter._respond(send)
-    assert limiter.decide_request("api", {"REQUEST_METHOD": "GET"}, cost=0, amounts=lambda _: {"tokens": tokens})
-    assert [call.params["cost"] for call in limiter.calls] == costs
 
 
 def test_fake_rejects_what_a_node_rejects(node, options, key):

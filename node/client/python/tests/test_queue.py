@@ -18,14 +18,14 @@ from openclaw_edge._wakeup import Hold
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1", "applied": True})
-OLDER = Response(404, {}, {"detail": "nothing is at this path; see the manual"})
+NO_ROUTE = Response(404, {}, {"code": "no_route", "detail": "nothing is at this path"})
 NO_RECORD = Response(404, {}, {"detail": "no record"})
 UNDONE = Response(409, {}, {"detail": "the request was undone"})
 REFUSED, LOST = Failure("refused", sent=False), Failure("reset", sent=True)
 
 
 def denied(seconds):
-    return Response(429, {}, {"allowed": False, "retry_after_ms": seconds * 1000})
+    return Response(429, {}, {"allowed": False, "reason": "rate_limited", "retry_after_ms": seconds * 1000})
 
 
 class Scripted(Client):
@@ -79,7 +79,7 @@ def test_retries_go_to_the_next_node_with_one_key_and_the_time_left(scripted):
     assert not client.cleanups
 
 
-@pytest.mark.parametrize("outcomes", [[REFUSED], [LOST], [Response(200, {}, {})], [Response(429, {}, {})], [UNDONE], [OLDER, OLDER, LOST]])
+@pytest.mark.parametrize("outcomes", [[REFUSED], [LOST], [Response(200, {}, {})], [Response(429, {}, {})], [UNDONE]])
 def test_outage_is_retried_until_the_deadline_and_never_fails_open(scripted, outcomes):
     client = scripted(*outcomes)
     result = client.wait("llm", "k", timeout=3, queue={})
@@ -122,10 +122,13 @@ def test_only_a_generated_key_is_replaced(scripted):
         client.wait("llm", "k", timeout=10, queue={}, idempotency_key="mine")
 
 
-def test_older_nodes_are_polled_until_one_is_upgraded(scripted):
-    client = scripted(OLDER, OLDER, denied(3), denied(3), OLDER, GRANTED)
-    assert client.wait("llm", "k", timeout=10, queue={})
-    assert client.routes() == ["a/wait/take", "b/wait/take", "a/take", "a/take", "a/wait/take", "b/wait/take"]
+def test_url_with_a_wrong_path_is_an_error(scripted):
+    client = scripted(NO_ROUTE)
+    with pytest.raises(RequestError, match="404"):
+        client.wait("llm", "k", timeout=10, queue={})
+    with pytest.raises(RequestError, match="404"):
+        client.pause("llm", "k", 5)
+    assert client.routes() == ["a/wait/take", "a/wait/pause"]
 
 
 @pytest.mark.parametrize(("waiting", "route"), [({"timeout": 2000}, "a/reserve"), ({"queue": {}}, "b/wait/reserve")])
@@ -146,9 +149,8 @@ def test_only_a_strict_limits_settlement_is_repeated_until_it_is_applied(scripte
     assert len(client.cleanups) == 1  # the ordinary one continues in the background
 
 
-def test_pause_needs_one_node_with_queues(scripted):
-    assert scripted(OLDER, Response(200, {}, {"paused_for_ms": 7000})).pause("llm", "k", 5) == 7
-    assert scripted(OLDER, REFUSED).pause("llm", "k", 5) == 0
+def test_pause_fails_over(scripted):
+    assert scripted(REFUSED, Response(200, {}, {"paused_for_ms": 7000})).pause("llm", "k", 5) == 7
     with pytest.raises(UnavailableError):
         scripted(REFUSED).pause("llm", "k", 5)
 
@@ -224,12 +226,12 @@ def test_queued_scope_of_a_group_settles(node, options, key):
     assert client.usage("tokens", key)[0].used == 7
 
 
-@pytest.mark.parametrize(("failure", "route"), [(Response(504, {}, {}), "a/wait/take"), (LOST, "a/wait/take"), (REFUSED, "b/take")])
-def test_wait_that_is_cut_off_returns_to_the_queue(scripted, failure, route):
-    client = scripted(failure, OLDER, GRANTED)
+@pytest.mark.parametrize("failure", [Response(504, {}, {}), LOST, REFUSED])
+def test_wait_that_is_cut_off_moves_to_the_next_node(scripted, failure):
+    client = scripted(failure, GRANTED)
     client.latency = 3
     assert client.wait("llm", "k", timeout=60, queue={})
-    assert client.routes() == ["a/wait/take", "b/wait/take", route]
+    assert client.routes() == ["a/wait/take", "b/wait/take"]
 
 
 @pytest.mark.parametrize("duration", ["5", None])
@@ -239,7 +241,7 @@ def test_pause_requires_a_number(duration):
 
 
 def test_reservation_is_settled_on_the_node_that_has_granted_it(scripted):
-    client = scripted(Response(429, {}, {"allowed": False, "queue": "unavailable"}), GRANTED)
+    client = scripted(Response(429, {}, {"allowed": False, "reason": "rate_limited", "queue": "unavailable"}), GRANTED)
     with client.reserve("llm", "k", queue={}):
         pass
     assert client.routes() == ["a/wait/reserve", "b/wait/reserve", "b/settle/r1?used=1"]

@@ -13,7 +13,7 @@ from openclaw_edge._scheduler import PRIORITIES, Job, LineID, Scheduler
 from openclaw_edge.testing import FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1"})
-DENIED = Response(429, {}, {"allowed": False, "retry_after_ms": 1000})
+DENIED = Response(429, {}, {"allowed": False, "reason": "rate_limited", "retry_after_ms": 1000})
 DENIAL = Result(False, retry_after=1)
 
 

@@ -5,7 +5,7 @@ import pytest
 from openclaw_edge._failover import Call, Cluster, Response, Send
 
 GRANTED = Response(200, {}, {"allowed": True})
-DECLINED = Response(503, {"x-ratelimit-not-ready": "1"}, {"detail": "nothing was counted"})
+DECLINED = Response(503, {"x-ratelimit-not-ready": "1"}, {"code": "not_applied", "detail": "nothing was counted"})
 
 
 def two_nodes() -> Cluster:
@@ -34,6 +34,6 @@ def test_a_refund_without_a_key_goes_to_the_node_of_its_take() -> None:
     assert last_asked(cluster, "refund", 1, DECLINED) == "b"
 
 
-@pytest.mark.parametrize(("detail", "decider"), [("", "a"), ("nothing is at this path", "a"), ("unknown limit", "b")])
-def test_an_unready_node_decides_if_the_other_url_is_wrong(detail: str, decider: str) -> None:
-    assert last_asked(two_nodes(), "take", 1, DECLINED, Response(404, {}, {"detail": detail})) == decider
+@pytest.mark.parametrize(("code", "decider"), [("", "a"), ("no_route", "a"), ("unknown_limit", "b")])
+def test_an_unready_node_decides_if_the_other_url_is_wrong(code: str, decider: str) -> None:
+    assert last_asked(two_nodes(), "take", 1, DECLINED, Response(404, {}, {"code": code, "detail": code})) == decider

@@ -339,7 +339,7 @@ class AsyncClient:
     async def pause(self, limit: str, key: Key, duration: float) -> float:
         """Holds a bucket's queue for `duration` seconds, at most 600, as after a provider's 429. Plain takes are not held.
 
-        Returns the seconds left of the pause that ends last, or 0 if the nodes are too old to have queues.
+        Returns the seconds left of the pause that ends last.
         """
         return await self._run(_queue.pause(self._cluster, limit, key, duration))
 
@@ -347,7 +347,7 @@ class AsyncClient:
         """Lowers a bucket to the tokens that a provider says are left. It never raises the bucket, and can be repeated.
 
         A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
-        Returns the tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+        Returns the tokens by which the bucket was lowered.
         """
         return await self._run(_queue.report_remaining(self._cluster, limit, key, remaining))
 

@@ -111,7 +111,7 @@ def decision(limit: str, response: Response) -> Result:
         retry_after = wait / 1000 if wait < NEVER_MS else float(headers["Retry-After"]) if "Retry-After" in headers else None
         return Result(
             allowed,
-            reason=None if allowed else body.get("reason", "rate_limited"),
+            reason=None if allowed else body.get("reason"),
             limit=body.get("limit", limit),
             remaining=body.get("remaining"),
             capacity=body.get("capacity"),
@@ -120,11 +120,6 @@ def decision(limit: str, response: Response) -> Result:
             body=body,
         )
     reason = body.get("reason")
-    # Released nodes send no reason; see node/api/refusal.go.
-    if not reason and response.older_node_says(403, " is blocked: "):
-        reason = "blocked"
-    if not reason and response.older_node_says(400, " tokens are more than the capacity of "):
-        reason = "exceeds_capacity"
     if not reason:
         raise response.error()
     return Result(False, reason=reason, limit=limit, headers=headers, body=body)
@@ -203,7 +198,7 @@ def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
             response = yield from cluster.send(replay)
             if response.body.get("reason") == "undecided":
                 raise UnavailableError("the leader of strict limits has not confirmed the reservation")
-            if response.status in (409, 400):  # it has ended, or the node is too old
+            if response.status in (409, 400):  # it has ended, or is invalid
                 return
             if response.status not in (200, 404, 429):
                 raise response.error()

@@ -79,7 +79,7 @@ class Call:
 
     @property
     def reads_ratings(self) -> bool:
-        """These routes have no slash after the operation, and older nodes lack them."""
+        """These routes have no slash after the operation."""
         return self.operation in ("rating-lookup", "ranking")
 
     @property
@@ -113,8 +113,8 @@ class Call:
     def encode(self) -> tuple[str, Mapping[str, str], bytes | None]:
         """Returns the path, the headers and the body.
 
-        The key goes where older nodes ignore it. A refund, a reset or a replay does something else without it, so theirs goes where
-        they reject it.
+        The key goes in the body or a header, which keeps it out of access logs. A refund, a reset or a replay does something else
+        without it, so theirs goes in the query, which no proxy drops.
         """
         if not self.key:
             return self.path, self.headers, self.body
@@ -177,25 +177,12 @@ class Response:
 
     @property
     def code(self) -> str:
-        """The code of an error. Older nodes send none, so it is derived from their words, as in Go's errcode.Infer."""
-        if "code" in self.body:
-            return str(self.body["code"])
-        if self.status == 404 and self.detail.startswith("nothing is at this path"):
-            return "no_route"
-        if self.status == 410 and "reservation expired" in self.detail:
-            return "reservation_expired"
-        if "nothing was " in self.detail or (self.status == 503 and "has reached its maximum" in self.detail):
-            return "not_applied"
-        return ""
+        return str(self.body.get("code", ""))
 
     @property
     def declined(self) -> bool:
         """Whether this server error guarantees that the call changed nothing."""
         return self.code in ("not_applied", "loading")
-
-    def older_node_says(self, status: int, words: str) -> bool:
-        """Whether this is an error with these words from a node that sends no codes."""
-        return self.status == status and "code" not in self.body and words in self.detail
 
     @property
     def queue_unavailable(self) -> bool:
@@ -203,14 +190,10 @@ class Response:
         return self.body.get("queue") == "unavailable"
 
     @property
-    def lacks_route(self) -> bool:
-        """Whether this is the 404 of an older node."""
-        return self.code == "no_route"
-
-    @property
-    def foreign(self) -> bool:
-        """Whether this is a rejection that no node has sent."""
-        return 400 <= self.status < 500 and not self.detail and "allowed" not in self.body
+    def misdirected(self) -> bool:
+        """Whether this shows that a URL is wrong: it has a wrong path, or is not a node's."""
+        foreign = 400 <= self.status < 500 and not self.detail and "allowed" not in self.body
+        return foreign or self.code == "no_route"
 
     def error(self) -> RequestError:
         detail = self.detail or "the request was rejected; check that the URL is that of a node's HTTP API"
@@ -380,7 +363,7 @@ class Cluster:
                 for other in self.nodes:
                     other.retry_if_failed_before(started)
             if isinstance(outcome, Response):
-                if (outcome.foreign or outcome.lacks_route) and last_resort:
+                if outcome.misdirected and last_resort:
                     misdirected = outcome
                     continue
                 if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
@@ -420,7 +403,7 @@ class Cluster:
             return outcome
         self._note(node, call, outcome)
         status = outcome.status
-        if outcome.foreign and last_resort:
+        if outcome.misdirected and last_resort:
             return Failure(str(outcome.error()), sent=False)
         if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
@@ -476,10 +459,6 @@ class Cluster:
         if not node.measured:  # not in `send_held`, whose response may take minutes
             node.set_round_trip(outcome.elapsed)
         self._note(node, call, outcome)
-
-        if call.reads_ratings and outcome.lacks_route:
-            node.responded()
-            return Failure("it lacks this route; upgrade the node", sent=False)
 
         status = outcome.status
         rejected = 400 <= status < 500 or (status == 507 and outcome.detail)  # 507: no room for a vote

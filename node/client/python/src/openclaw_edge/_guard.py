@@ -20,7 +20,7 @@ from ._proxies import KEYED_REQUEST, Proxies, is_replaced, is_unlisted_proxy
 from ._request import Request
 from ._types import Amounts, Error, Fallback, Key, Result, UnavailableError
 
-MAX_DESCRIPTION = 8000  # what nodes of every release and common proxies accept
+MAX_DESCRIPTION = 8000  # what nodes and common proxies accept
 MAX_DESCRIBED = 28_000  # of a take's URL and description together; it leaves room for a JWT of 16 KiB
 NEEDS_KEY = "idempotency_key"  # among the needs: a refund requires the take's key, as in a spending chain
 ADDRESS_NEEDS = {"peer", "header.x-forwarded-for", NEEDS_KEY}
@@ -125,10 +125,6 @@ class Guard:
         describe = partial(self._describe, request, peer, client)
         try:
             call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
-            if cost == 0 and response.older_node_says(400, "cost must be an integer from 1"):
-                if not any(amounts.values()):
-                    return Pass(Result(True, limit=rule.limit))
-                call, response = yield from self._take(_calls.bucket_path(rule.limit, key, 1, params), describe)
         except UnavailableError as error:
             if incomplete and not (preflight or self._reads_request):  # no node has reported conditions, so every key is required
                 return UNIDENTIFIED
@@ -142,7 +138,7 @@ class Guard:
         if response.status in (414, 431):
             return TOO_LARGE
         if response.status == 422 or (response.status == 400 and incomplete and "reason" not in response.body):
-            return Pass(Result(True, limit=rule.limit)) if preflight else UNIDENTIFIED  # older nodes skip no limits for a preflight
+            return UNIDENTIFIED
         result = _calls.decision(rule.limit, response)
         if not self._key:
             self._check_address(request, result, client)
@@ -193,7 +189,7 @@ class Guard:
             if response.status != 428:
                 break
             asked = response.headers.get("x-ratelimit-needs", "")
-            of_keys = response.headers.get("x-ratelimit-key-needs", asked)  # older nodes do not tell them apart
+            of_keys = response.headers.get("x-ratelimit-key-needs", "")
             needs = self._cluster.needs[self._subject] = asked.replace(",", " ").split()
             self._cluster.key_needs[self._subject] = of_keys.replace(",", " ").split()
         return call, response

@@ -165,7 +165,7 @@ class Ledger:
         log.warning("a settlement of %s continues in the background: %s: %s", self._limit, self._rest, cause)
 
     def read_settled(self) -> bool:
-        """Returns `settled`. It warns an application that may charge the usage itself, as earlier releases required."""
+        """Returns `settled`. It warns an application that may conclude that it has to charge the usage itself."""
         settled = self.settled
         if self._warn_on_read and not settled:
             self._warn_on_read = False

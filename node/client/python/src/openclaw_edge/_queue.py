@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import SupportsFloat
 
 from . import _calls
-from ._failover import SILENT, Call, Cluster, Failure, Response, Steps, generate_key
+from ._failover import Call, Cluster, Failure, Response, Steps, generate_key
 from ._nodes import Node, in_order
 from ._scheduler import Job, LineID, Scheduler
 from ._types import Amounts, Key, Queue, RequestError, Result, UnavailableError
@@ -19,9 +19,7 @@ from ._wakeup import Hold, Wakeup
 
 MAX_WAIT = 600.0  # of one request, and of a pause
 GRACE_SECONDS = 5.0  # for the response, after the wait has ended
-RECHECK_SECONDS = 5.0  # then a waiter asks an older node again, as it may have been upgraded
 OUTAGE_SECONDS = 0.5  # at most, between two rounds over the nodes
-HELD_SECONDS = 1.0  # a wait that fails later than this was probably in a queue
 HEADERS = {"limit": "X-RateLimit-Queue", "tenant": "X-RateLimit-Tenant", "priority": "X-RateLimit-Priority"}
 
 
@@ -71,7 +69,6 @@ class Waiter:
         self._line = LineID(queue.get("priority") or "normal", queue.get("tenant") or "", bucket, _shares(queue.get("limit"), key))
         self._scheduler: Scheduler  # of the process or loop that waits
         self._nodes = deque(cluster.nodes)  # the next to ask is first
-        self._older: dict[Node, float] = {}  # nodes without queues, and when to ask them again
         self._outage = ""  # why no node answered, the last time that none did
 
     def wait(self, timeout: float | None, cost: float, amounts: Iterable[str] = ()) -> Steps[Result]:
@@ -135,37 +132,28 @@ class Waiter:
         return _calls.decision(self._limit, response)
 
     def _ask(self, deadline: float) -> Steps[Response]:
-        """Returns the first response of a node that serves the queue. If only older nodes respond, it polls once."""
+        """Returns the first response of a node that serves the queue."""
         causes = []
-        cut_off = False  # a node has held the wait, so polling would bypass its queue
         declined = None  # by a node that cannot serve the queue
         late = False  # only unready nodes are still asked
         for node, require_ready in in_order(self._nodes, Node.queue_rank):
-            if (late and require_ready) or time.monotonic() < self._older.get(node, -math.inf):
+            if late and require_ready:
                 continue
-            self._older.pop(node, None)
             self._nodes.rotate(-1 - self._nodes.index(node))
             wait = _milliseconds(deadline - time.monotonic())
             call = replace(self._call, headers={**self._headers, "X-RateLimit-Wait": f"{wait}ms"}, require_ready=require_ready)
             before, self._call.in_doubt = self._call.in_doubt, True  # in case the caller is canceled
-            held_at = time.monotonic() + HELD_SECONDS
             outcome = yield from self._cluster.send_held(node, call, wait / 1000 + GRACE_SECONDS)
             self._call.in_doubt = before or (outcome.sent if isinstance(outcome, Failure) else outcome.body.get("reason") == "undecided")
             if isinstance(outcome, Failure):
                 causes.append(f"{node.origin}: {outcome.cause}")
-                cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.avoided())
                 late = time.monotonic() > deadline + OUTAGE_SECONDS  # the margin lets a timeout of 0 get past a stopped node
-            elif outcome.lacks_route:
-                self._older[node] = time.monotonic() + RECHECK_SECONDS
             elif outcome.queue_unavailable:
                 declined = outcome
             else:
                 self._call.strict = "x-ratelimit-timeout" in outcome.headers
                 self._call.granter = call.granter
                 return outcome
-        if self._older and not (late or cut_off or declined):
-            self._call.only = tuple(node for node in self._cluster.nodes if node in self._older)
-            return (yield from self._cluster.send(self._call))
         if declined:
             return declined
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
@@ -205,19 +193,14 @@ def report_remaining(cluster: Cluster, limit: str, key: Key, remaining: float) -
 
 
 def _control(cluster: Cluster, call: Call) -> Steps[float]:
-    """Makes a call that concerns a queue as a whole. Returns the field that it expects, or 0 if only older nodes respond."""
+    """Makes a call that concerns a queue as a whole. Returns the field that it expects."""
     causes = []
-    older = False
     for node, require_ready in in_order(cluster.nodes, Node.queue_rank):
         outcome = yield from cluster.send_held(node, replace(call, require_ready=require_ready), GRACE_SECONDS)
         if isinstance(outcome, Failure):
             causes.append(f"{node.origin}: {outcome.cause}")
         elif outcome.status < 300:
             return float(outcome.body[call.expect[0]])
-        elif outcome.lacks_route:
-            older = True
         else:
             raise outcome.error()
-    if not older:
-        raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
-    return 0.0
+    raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
