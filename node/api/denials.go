@@ -13,8 +13,8 @@ type Denials struct {
 	Missing []string `json:"missing"` // members whose denials are not included
 
 	// Since is the time from which the members that responded have a record of every denial. It is
-	// at most an hour ago, and nil if one of them runs a release that does not report it.
-	Since *time.Time `json:"since,omitempty"`
+	// at most an hour ago.
+	Since time.Time `json:"since"`
 }
 
 // Denial summarizes the recent denials for one limit, key and reason.

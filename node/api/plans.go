@@ -23,12 +23,11 @@ type PlanNumber struct {
 
 // Customer describes the plan, block and overrides of a customer.
 type Customer struct {
-	Customer  string     `json:"customer"`          // KEY=VALUE, such as org=acme, with the value normalized as in bucket keys
-	Plan      string     `json:"plan"`              // "" if the customer has the default limits
-	Missing   bool       `json:"missing,omitempty"` // the plan is no longer in the config, so the default limits apply
-	Blocked   string     `json:"blocked,omitempty"` // the reason for the block; "" if the customer is not blocked
-	Changed   *time.Time `json:"changed,omitempty"`
-	IgnoredBy []string   `json:"ignored_by,omitempty"` // nodes that are too old to support plans, and need an upgrade
+	Customer string     `json:"customer"`          // KEY=VALUE, such as org=acme, with the value normalized as in bucket keys
+	Plan     string     `json:"plan"`              // "" if the customer has the default limits
+	Missing  bool       `json:"missing,omitempty"` // the plan is no longer in the config, so the default limits apply
+	Blocked  string     `json:"blocked,omitempty"` // the reason for the block; "" if the customer is not blocked
+	Changed  *time.Time `json:"changed,omitempty"`
 
 	Overrides []PlanNumber `json:"overrides,omitempty"` // the customer's own capacities and rates; a field that is 0 is taken from the plan
 	Orphaned  bool         `json:"orphaned,omitempty"`  // some part has no effect under the current config, such as a plan that was removed

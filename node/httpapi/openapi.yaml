@@ -461,7 +461,6 @@ components:
         hashed: {type: boolean, description: The customer's value is the hash of a key. Only lists have this field.}
         read_as: *readAs
         changed: *time
-        ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
         overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: "A value of 0 is inherited from the plan, unless zero_capacity is set."}
         orphaned: {type: boolean, description: "The config no longer has the customer's key, plan or overridden limit, or its plan or override is for a network that is no longer one client."}
         nodes: *nodes
@@ -672,7 +671,7 @@ components:
         denials: {type: array, items: {$ref: "#/components/schemas/Denial"}}
         dropped: {type: integer, description: Denials whose rows were replaced for lack of room.}
         missing: {type: array, items: *string, description: Members whose denials are not included.}
-        since: {type: string, format: date-time, description: "From this time on, at most an hour ago, the members that responded have a record of every denial. Absent if one of them runs an older release."}
+        since: {type: string, format: date-time, description: "From this time on, at most an hour ago, the members that responded have a record of every denial."}
     Denial:
       type: object
       required: [limit, key, reason, shadow, locked, count, cost, first_at, last_at]

@@ -202,6 +202,5 @@ func TestThePageAndTheCommandNameExactlyThoseWhoAreDenied(t *testing.T) {
 	d.Until("it says whose denials are missing", chromium.Says("#denials-gaps", "eu-3")+" && "+chromium.Says("#denials-note", "incomplete"))
 	d.run(`void import("/page/denials.js").then((m) => { self.gaps = m.gaps({ missing: [], dropped: 1200 }) })`)
 	d.Until("and how many were dropped", `self.gaps?.startsWith("1,200 denials") === true`)
-	d.Until("and that an older release vouches for no period", `self.gaps.includes("older release")`)
 	d.Quiet()
 }

@@ -52,14 +52,12 @@ func (s *session) advice(status int, code api.Code, method, path string) string 
 		return s.tokens.advice(method, path)
 	case status == http.StatusForbidden && s.tokens.of(method, path).text == "":
 		return "On the node's machine, set --data-dir to its data directory to authenticate with the operator token"
-	case status == http.StatusMethodNotAllowed:
-		return "The node may run an older release, which does not support this command"
 	case code == api.CodeNoRoute:
 		path, _, _ = strings.Cut(path, "?")
 		if parts := strings.SplitAfterN(path, "/", 4); len(parts) == 4 { // the rest may be a secret key
 			path = strings.Join(parts[:3], "") + "…"
 		}
-		return fmt.Sprintf("The node has no endpoint %s: either it runs an older release, or --addr is not its HTTP API", path)
+		return fmt.Sprintf("The node has no endpoint %s: check that --addr is its HTTP API, without a path", path)
 	}
 	return ""
 }

@@ -220,9 +220,9 @@ func (c *restoreCmd) Run(s *session) error {
 	if err := checkLargeBackup(c.File); err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
-	path, err := c.path(s)
-	if err != nil {
-		return err
+	path := "/-/restore"
+	if c.Merge {
+		path += "?merge=true"
 	}
 	var got api.Restored
 	if err := s.upload(path, c.File, &got); err != nil {
@@ -241,17 +241,4 @@ func (c *restoreCmd) Run(s *session) error {
 		return fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again with --merge", Plural(got.Dropped, "item"))
 	}
 	return nil
-}
-
-// path adds the parameter merge only for a node that needs it. Older nodes reject it, and standard
-// input cannot be sent a second time.
-func (c *restoreCmd) path(s *session) (string, error) {
-	if !c.Merge {
-		return "/-/restore", nil
-	}
-	limits, err := fetchLimits(s)
-	if limits.CompatibilityLevel < 2 {
-		return "/-/restore", err
-	}
-	return "/-/restore?merge=true", nil
 }

@@ -36,7 +36,7 @@ func (c *denialsCmd) Run(s *session) error {
 		return err
 	}
 	if len(all.Missing) > 0 {
-		s.warn("the denials of these members are missing, because they do not respond or run an older release: %s", strings.Join(all.Missing, ", "))
+		s.warn("the denials of these members are missing, because they do not respond: %s", strings.Join(all.Missing, ", "))
 	}
 	if s.json {
 		return nil
@@ -67,10 +67,7 @@ func (c *denialsCmd) nothingFound() string {
 
 // coverage says for which period and members the rows include every denial.
 func coverage(all *api.Denials) string {
-	if all.Since == nil {
-		return "The records may be incomplete: a node runs an older release, which does not say when its records begin."
-	}
-	period := timeOfDay(*all.Since) + " UTC (" + max(0, time.Since(*all.Since)).Round(time.Second).String() + " ago)"
+	period := timeOfDay(all.Since) + " UTC (" + max(0, time.Since(all.Since)).Round(time.Second).String() + " ago)"
 	if len(all.Missing) > 0 {
 		return "The records are incomplete: they cover only the members that responded, since " + period + "."
 	}

@@ -9,12 +9,9 @@ import (
 )
 
 func TestDenialsWithAGapAreCalledIncomplete(t *testing.T) {
-	for want, all := range map[string]api.Denials{
-		"incomplete: a node runs an older release":                                          {},
-		"incomplete: they cover only the members that responded, since 2020-01-02 03:04:05": {Since: new(time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)), Missing: []string{"edge-2"}},
-	} {
-		if got := coverage(&all); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	all := api.Denials{Since: time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC), Missing: []string{"edge-2"}}
+	const want = "incomplete: they cover only the members that responded, since 2020-01-02 03:04:05"
+	if got := coverage(&all); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

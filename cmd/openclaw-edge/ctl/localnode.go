@@ -97,12 +97,8 @@ func hasNode(ctx context.Context, base string) bool {
 		return false
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // a part may suffice
 	var said struct{ Code api.Code }
-	if json.Unmarshal(body, &said) == nil && said.Code != "" {
-		return said.Code == api.CodeNoRoute
-	}
-	return strings.Contains(string(body), noRouteWords)
+	return json.NewDecoder(io.LimitReader(resp.Body, 1024)).Decode(&said) == nil && said.Code == api.CodeNoRoute
 }
 
 // readLocalNode returns nil if dir names no node, or one on another machine, as a copied or shared

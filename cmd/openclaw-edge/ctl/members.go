@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,9 +63,6 @@ func (*membersCmd) Run(s *session) error {
 	}
 	s.say("%s", refill)
 	s.say("store: %s", storeText(&c.Store)+healthText(c.Stores))
-	if c.Findings == nil {
-		s.sayWithoutFindings(&c)
-	}
 	var advised []string
 	for _, f := range c.Findings {
 		s.say("%s: %s", f.Severity, f.Problem)
@@ -83,7 +79,7 @@ func memberRows(c *api.Cluster) (rows [][]string) {
 		}
 		if m.NeverVotes {
 			state += " (never votes)"
-		} else if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // older nodes report no voters
+		} else if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // a node that is joining knows no voters
 			state += " (no vote)"
 		}
 		if m.Disk != "" {
@@ -151,17 +147,4 @@ func healthText(stores []api.StoreHealth) (text string) {
 		text += fmt.Sprintf("; %s (%s) %s", store.Name, store.Role, health)
 	}
 	return text
-}
-
-// sayWithoutFindings prints what a node of an older release says about its problems.
-func (s *session) sayWithoutFindings(c *api.Cluster) {
-	if !c.Ready {
-		var why *problem
-		if _, _, err := s.call("GET", "/readyz"); errors.As(err, &why) {
-			s.say("%s", why.detail)
-		}
-	}
-	if c.StrictUnavailable != "" {
-		s.say("%s", c.StrictUnavailable)
-	}
 }

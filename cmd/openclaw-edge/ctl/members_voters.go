@@ -12,7 +12,7 @@ import (
 
 // A scale-down is safe only once every member has the new gossip.voters. The finding voters_differ
 // cannot tell, because it waits for a rollout to settle. So the command compares the numbers in the
-// response that it shows, which also works with the nodes of older releases.
+// response that it shows.
 
 // differingVoter is a member that is not known to have the gossip.voters of the queried node.
 type differingVoter struct{ node, reason string }

@@ -78,9 +78,6 @@ func (c *customerArg) send(s *session, r request) error {
 	}
 	s.sayNodes(got.Nodes)
 	s.warnReadAs(got.ReadAs)
-	if len(got.IgnoredBy) > 0 {
-		s.say("not applied on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
-	}
 	return nil
 }
 

@@ -16,13 +16,7 @@ func (c *ratingsCmd) importFile(s *session) error {
 		IgnoredColumns []string `json:"ignored_columns"`
 		Warnings       []string
 	}
-	path := fmt.Sprintf("/-/ratings?dry_run=%t&add=%t", c.DryRun, c.Add)
-	if c.AcceptRaters { // older nodes reject these two parameters, even if they are false
-		path += "&accept_raters=true"
-	}
-	if c.LastWins {
-		path += "&last_wins=true"
-	}
+	path := fmt.Sprintf("/-/ratings?dry_run=%t&add=%t&accept_raters=%t&last_wins=%t", c.DryRun, c.Add, c.AcceptRaters, c.LastWins)
 	if err := s.upload(path, *c.Import, &got); err != nil {
 		return err
 	}

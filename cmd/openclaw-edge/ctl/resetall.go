@@ -30,7 +30,7 @@ type resetStep struct {
 }
 
 // resetAll lists the keys through the usage export, and resets them one by one. Because it uses
-// only existing routes, it works with strict limits, the audit log and older nodes.
+// only existing routes, it works with strict limits and the audit log.
 func (c *resetCmd) resetAll(s *session) error {
 	switch {
 	case len(c.Key) > 0:

@@ -22,9 +22,6 @@ import (
 // or keys take only a few kilobytes.
 const maxAnswer = 64 << 20
 
-// noRouteWords stand for api.CodeNoRoute in the errors of nodes that are too old to send a code.
-const noRouteWords = "nothing is at this path"
-
 // session holds the state of one run of the program, which talks to one node.
 type session struct {
 	ctx  context.Context // canceled by Ctrl-C
@@ -173,7 +170,7 @@ type problem struct {
 	status int
 	body   []byte
 	detail string   // the node's error message
-	code   api.Code // may be empty if the node runs an older release
+	code   api.Code // empty if the error is from a proxy
 	advice string   // advice that this program adds
 }
 
@@ -280,9 +277,5 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	if err := json.Unmarshal(body, &said); err != nil || said.Detail == "" {
 		return 0, nil, fmt.Errorf("%s returned %s without an error message; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
-	code := said.Code
-	if code == "" && resp.StatusCode == http.StatusNotFound && strings.HasPrefix(said.Detail, noRouteWords) {
-		code = api.CodeNoRoute
-	}
-	return 0, nil, &problem{resp.StatusCode, body, said.Detail, code, s.advice(resp.StatusCode, code, r.method, r.path)}
+	return 0, nil, &problem{resp.StatusCode, body, said.Detail, said.Code, s.advice(resp.StatusCode, said.Code, r.method, r.path)}
 }

@@ -1,9 +1,6 @@
 package ctl
 
 import (
-	"errors"
-	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -31,10 +28,6 @@ func (*statusCmd) Run(s *session) error {
 		}
 	}
 	if _, err := s.ask("GET", "/v1/status", &report); err != nil {
-		var p *problem
-		if errors.As(err, &p) && p.status == http.StatusNotFound {
-			return fmt.Errorf("%w\nFor the findings of an older node, run \"openclaw-edge members\"", err)
-		}
 		return err
 	}
 	s.say("%s", report.Summary)

@@ -45,19 +45,10 @@ func (b *bucketArgs) call(s *session, method, call string, params []string) (sta
 	byName := len(b.Key) > 1 || strings.Contains(b.Key[0], "=") && !b.Literal
 	status, body, err = s.call(method, b.path(call, byName, params))
 	var p *problem
-	name, _, _ := strings.Cut(b.Key[0], "=")
-	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.rejectsName(name) {
+	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.code == api.CodeUnknownName {
 		status, body, err = s.call(method, b.path(call, false, params))
 	}
 	return status, body, s.meant(err, b.Limit, s.limitNames)
-}
-
-// rejectsName reports whether the node may have rejected a parameter with this name as unknown. An older node begins its message with the name.
-func (p *problem) rejectsName(name string) bool {
-	if p.code != "" {
-		return p.code == api.CodeUnknownName
-	}
-	return p.status == 400 && strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name))
 }
 
 func (b *bucketArgs) path(call string, byName bool, params []string) string {
@@ -121,9 +112,7 @@ func taken(t *api.Take) string {
 	}
 	for i, limit := range t.Warning {
 		end += [...]string{"; warning threshold reached for ", ", "}[min(i, 1)] + limit
-		if share := t.WarnedAt[limit]; share > 0 { // an older node does not say
-			end += fmt.Sprintf(" (over %.0f%%)", 100*share)
-		}
+		end += fmt.Sprintf(" (over %.0f%%)", 100*t.WarnedAt[limit])
 	}
 	return fmt.Sprintf("%s: %s has %d of %s tokens left, %s%s", word, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), end)
 }

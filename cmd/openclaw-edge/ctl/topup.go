@@ -46,11 +46,7 @@ func (c *topupCmd) Run(s *session) error {
 	if c.ID == "" && t.ID != "" {
 		s.note("top-up ID: %s", name(t.ID))
 	}
-	switch {
-	case t.Idempotent:
-	case c.ID != "":
-		s.warn("a retry would add the tokens again: --id has no effect until all nodes are upgraded")
-	default:
+	if !t.Idempotent {
 		s.warn("a retry would add the tokens again; use --id to make retries safe")
 	}
 	return nil

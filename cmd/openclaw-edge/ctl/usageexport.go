@@ -40,8 +40,8 @@ func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.U
 	return all, nil
 }
 
-// gobType is the media type of a page in gob, which takes a quarter of the CPU of JSON. Older nodes
-// send JSON regardless, and errors are always JSON.
+// gobType is the media type of a page in gob, which takes a quarter of the CPU of JSON. A node
+// sends JSON if a proxy removes the Accept header, and errors are always JSON.
 const gobType = "application/x-gob"
 
 func fetchUsagePage(s *session, query url.Values, page *api.UsagePage) error {

@@ -25,7 +25,7 @@ func outputOf(t *testing.T, line string) (out, errs string, code int) {
 	return stdout.String(), stderr.String(), code
 }
 
-// An older node ignores the Accept header, as a node does behind a proxy that removes it.
+// A node sends JSON behind a proxy that removes the Accept header.
 func TestAnExportIsTheSameFromGobAndFromJSON(t *testing.T) {
 	dir := t.TempDir()
 	config := `

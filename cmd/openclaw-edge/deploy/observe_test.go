@@ -55,20 +55,20 @@ const guessLimit = `{name: guesses, key: ip, capacity: 1, refill_rate: 1/d, coun
 
 func TestObserveExitsOnMistakes(t *testing.T) {
 	n := startObserved(t, guessLimit)
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	wrongPath := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
 			io.WriteString(w, "{}")
 			return
 		}
-		api.Problem{Status: 404, Detail: "nothing is at this path"}.Write(w)
+		api.Problem{Status: 404, Code: api.CodeNoRoute, Detail: "nothing is at this path"}.Write(w)
 	}))
-	defer old.Close()
+	defer wrongPath.Close()
 	wrongToken := observeCommand(t, n.HTTP, "guesses")
 	wrongToken.Env = []string{"OPENCLAW_API_TOKEN=wrong"}
 	for want, cmd := range map[string]*exec.Cmd{
-		"rejected the token":       wrongToken,
-		`Did you mean "guesses"?`:  observeCommand(t, n.HTTP, "gueses"),
-		"it runs an older release": observeCommand(t, old.URL, "guesses"),
+		"rejected the token":      wrongToken,
+		`Did you mean "guesses"?`: observeCommand(t, n.HTTP, "gueses"),
+		"check that --addr":       observeCommand(t, wrongPath.URL, "guesses"),
 	} {
 		if _, err := cmd.StdinPipe(); err != nil { // it stays open
 			t.Fatal(err)

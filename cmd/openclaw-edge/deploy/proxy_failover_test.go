@@ -37,20 +37,19 @@ func TestReleasedProxyFilesFailOverToASecondNode(t *testing.T) {
 	for _, p := range proxiesWithFailover() {
 		t.Run(p.program, func(t *testing.T) {
 			w := newProxied(t, &p, proxyBinary(t, p.program))
-			w.write("openclaw.lua", released(t, "openclaw.lua"))
+			w.write("openclaw.lua", releasedFile(t, "openclaw.lua"))
 			w.shipped = strings.NewReplacer("127.0.0.1:8080", w.node, "127.0.0.1:3000", w.api.Listener.Addr().String(),
-				"127.0.0.1:8000", strings.TrimPrefix(w.url, "http://"), "127.0.0.1:8089", w.inner).Replace(released(t, p.file))
+				"127.0.0.1:8000", strings.TrimPrefix(w.url, "http://"), "127.0.0.1:8089", w.inner).Replace(releasedFile(t, p.file))
 			w.failsOver()
 		})
 	}
 }
 
-// released returns a file of this directory from the last release whose proxies knew nothing of
-// readiness.
-func released(t *testing.T, name string) string {
-	text, err := exec.CommandContext(t.Context(), "git", "show", "5c23f0f:./"+name).Output()
+// releasedFile returns a file of this directory from the last release.
+func releasedFile(t *testing.T, name string) string {
+	text, err := exec.CommandContext(t.Context(), "git", "show", "270fc67:./"+name).Output()
 	if err != nil {
-		tier.Missing(t, "no Git history with the release 5c23f0f")
+		tier.Missing(t, "no Git history with the release 270fc67")
 	}
 	return string(text)
 }

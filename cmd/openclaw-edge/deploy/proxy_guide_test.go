@@ -158,7 +158,7 @@ func TestTheGuidesBansStopGuessers(t *testing.T) {
 func TestTheGuidesBansStopScanners(t *testing.T) {
 	const refusals = "location /return/ { return 404; } location /deny/ { deny all; } location / {"
 	addedFields := regexp.MustCompile(`,"http_referer":[^}]*`).FindString(deployed(t, "nginx.conf"))
-	for log, edits := range map[string][]string{"shipped": nil, "combined": {".log openclaw;", ".log combined;"}, "db8ef44": {addedFields, ""}} {
+	for log, edits := range map[string][]string{"shipped": nil, "combined": {".log openclaw;", ".log combined;"}, "JSON with fewer fields": {addedFields, ""}} {
 		t.Run(log, func(t *testing.T) {
 			s := startGuideSite(t, proxied[0], append(edits, "    location / {", refusals)...)
 			for i, directory := range []string{"/missing", "/app", "/return", "/deny"} {

@@ -72,6 +72,6 @@ export function assignPlan(who, plans, current) {
     consequence: "The plan applies at once. The usage, any overrides and any block are kept.",
     fields: [["Plan", plan]],
     request: () => account(who, { plan: plan.value }),
-    receipt: (r) => `${who.name} now has ${r.plan ? "the plan " + r.plan : "no plan"}.${r.ignored_by ? ` These nodes ignore plans until they are upgraded: ${r.ignored_by.join(", ")}.` : ""}`,
+    receipt: (r) => `${who.name} now has ${r.plan ? "the plan " + r.plan : "no plan"}.`,
   };
 }

@@ -29,7 +29,7 @@ export const rowID = (row) => JSON.stringify([row.limit, row.key, row.reason, ro
 export const urgency = (row) => (row.shadow ? 1 : row.recent ? 3 : 2);
 
 // isComplete says whether the log has every denial since log.since.
-export const isComplete = (log) => Boolean(log?.since) && log.missing.length === 0 && !log.truncated;
+export const isComplete = (log) => Boolean(log) && log.missing.length === 0 && !log.truncated;
 
 // coverage says for which period the log can vouch.
 export const coverage = (log) => (isComplete(log) ? `complete since ${timeOfDay(log.since)}, on all nodes` : "incomplete");
@@ -40,9 +40,8 @@ export const noDenials = (log) => (isComplete(log) ? `No request has been denied
 
 // gaps says what the log lacks, or returns "".
 export const gaps = (log) => [
-  log.missing.length > 0 && `The denials of ${names(log.missing)} are missing: no response, or an older release.`,
+  log.missing.length > 0 && `The denials of ${names(log.missing)} are missing: no response.`,
   log.dropped > 0 && `${quantity(log.dropped, "denials")} of rarely denied keys ${log.dropped === 1 ? "was" : "were"} dropped for lack of room.`,
-  !log.since && "A node runs an older release, which does not say when its records begin.",
   log.truncated && `Only the ${maxRows} most denied rows are listed.`,
 ].filter(Boolean).join(" ");
 

@@ -64,23 +64,14 @@ func (s *Service) Cluster(ctx context.Context, q Query) api.Denials {
 		}
 		all.Denials = append(all.Denials, one.Denials...)
 		all.Dropped += one.Dropped
-		all.Since = later(all.Since, one.Since)
+		if one.Since.After(all.Since) {
+			all.Since = one.Since.UTC()
+		}
 	}
 	all.Denials = addUp(all.Denials)
 	slices.SortFunc(all.Denials, mostDeniedFirst)
 	all.Denials = all.Denials[:min(len(all.Denials), q.Rows)]
 	return all
-}
-
-// later returns the later of two times, or nil if either is unknown.
-func later(a, b *time.Time) *time.Time {
-	switch {
-	case a == nil || b == nil:
-		return nil
-	case b.After(*a):
-		return new(b.UTC())
-	}
-	return a
 }
 
 // followMembers notices members that have left. It returns for how long this node has run without
@@ -147,7 +138,7 @@ func (s *Service) local(q Query) api.Denials {
 		}
 	}
 	slices.SortFunc(rows, func(a, b found) int { return mostDeniedFirst(a.Denial, b.Denial) })
-	out := api.Denials{Denials: []api.Denial{}, Dropped: s.cfg.Table.dropped.Load(), Missing: []string{}, Since: new(s.recordsSince())}
+	out := api.Denials{Denials: []api.Denial{}, Dropped: s.cfg.Table.dropped.Load(), Missing: []string{}, Since: s.recordsSince()}
 	for _, r := range rows[:min(len(rows), MaxRows)] {
 		r.Request = r.sample.read()
 		out.Denials = append(out.Denials, r.Denial)

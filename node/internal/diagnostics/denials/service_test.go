@@ -39,13 +39,6 @@ func TestATableDropsNothingUntilItIsFull(t *testing.T) {
 	}
 }
 
-// released is the response of release 5391c9f to peerapi.MethodDenials.
-type released struct {
-	Denials []api.Denial
-	Dropped uint64
-	Missing []string
-}
-
 func serviceWith(peers ...gossip.Member) *Service {
 	return New(Config{
 		Table: NewTable(time.Now()), Now: time.Now,
@@ -53,7 +46,7 @@ func serviceWith(peers ...gossip.Member) *Service {
 		Members: func() []gossip.Member { return peers },
 		Reaches: func(string) bool { return true },
 		Call: func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
-			return msgpack.Marshal(released{Denials: []api.Denial{{Key: "ann"}}})
+			return msgpack.Marshal(api.Denials{Denials: []api.Denial{{Key: "ann"}}})
 		},
 	})
 }
@@ -62,7 +55,7 @@ func TestTheRecordsReachBackAnHourAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serviceWith()
 		time.Sleep(3 * time.Hour)
-		if got := s.Cluster(t.Context(), Query{}).Since; got == nil || time.Since(*got) != time.Hour {
+		if got := s.Cluster(t.Context(), Query{}).Since; time.Since(got) != time.Hour {
 			t.Errorf("at %v, the records begin at %v", time.Now(), got)
 		}
 	})
@@ -74,20 +67,8 @@ func TestTheRecordsBeginWhenAMemberHasLeft(t *testing.T) {
 		time.Sleep(time.Hour)
 		s.Cluster(t.Context(), Query{})
 		s.cfg.Members = func() []gossip.Member { return nil }
-		if got := s.Cluster(t.Context(), Query{}).Since; got == nil || !got.Equal(time.Now()) {
+		if got := s.Cluster(t.Context(), Query{}).Since; !got.Equal(time.Now()) {
 			t.Errorf("at %v, the records begin at %v", time.Now(), got)
 		}
 	})
-}
-
-func TestAnOlderReleaseSharesRowsButVouchesForNoPeriod(t *testing.T) {
-	s := serviceWith(gossip.Member{Node: "old", Version: 9})
-	if all := s.Cluster(t.Context(), Query{Rows: 1}); len(all.Denials) != 1 || all.Since != nil {
-		t.Errorf("got %+v, want the older member's row, and no time", all)
-	}
-	request, _ := msgpack.Marshal(Query{})
-	response, _ := s.Answer(request)
-	if err := msgpack.Unmarshal(response, new(released)); err != nil {
-		t.Error("an older member cannot read the response:", err)
-	}
 }

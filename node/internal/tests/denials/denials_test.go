@@ -271,7 +271,7 @@ func TestTheRecordsBeginAfterTheLastLoss(t *testing.T) {
 			tc.lose()
 			time.Sleep(20 * time.Second)
 			all := read(nodes[0], "key=ann")
-			if all.Since == nil || all.Since.Before(before) || time.Since(*all.Since) < 10*time.Second || len(all.Missing) > 0 {
+			if all.Since.Before(before) || time.Since(all.Since) < 10*time.Second || len(all.Missing) > 0 {
 				t.Errorf("after %s at %v, the records begin at %v, and %v are missing", tc.name, before, all.Since, all.Missing)
 			}
 		}
