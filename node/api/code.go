@@ -1,7 +1,7 @@
 package api
 
 // Code identifies an error to programs, whatever its wording. It is the field "code" of every error
-// response of a node. Older nodes send none.
+// response of a node.
 type Code string
 
 // Every code except CodeOther guarantees that the request changed nothing. Later versions may add

@@ -22,7 +22,7 @@ const (
 	HeaderRequest = "X-RateLimit-Request" // the description, form-encoded
 	HeaderNeeds   = "X-RateLimit-Needs"   // the response header that lists all attributes that the limits need, separated by commas
 
-	// MaxDescription is the length of HeaderRequest, in bytes, that nodes of every release and
+	// MaxDescription is the length of HeaderRequest, in bytes, that nodes and
 	// common proxies accept. Current nodes accept 28,000 bytes, to make room for a large JWT.
 	MaxDescription = 8000
 )

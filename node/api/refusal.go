@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 )
 
 // Reason says why a request was denied. It is the field "reason" of response bodies, and the header X-RateLimit-Reason.
@@ -29,39 +28,17 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Detail }
 
-// Released clients recognize denials by these words, and released nodes send no reason.
-const (
-	isBlocked       = " is blocked: "
-	exceedsCapacity = " tokens are more than the capacity of "
-)
-
 // Blocked is the refusal of a blocked customer.
 func Blocked(customer, reason string) *Refusal {
-	return &Refusal{Status: 403, Detail: customer + isBlocked + reason, Reason: ReasonBlocked}
+	return &Refusal{Status: 403, Detail: customer + " is blocked: " + reason, Reason: ReasonBlocked}
 }
 
 // ExceedsCapacity returns the error for a cost that a full bucket cannot pay.
 func ExceedsCapacity(limit string, cost, capacity int64) *Refusal {
-	r := Refuse("%d"+exceedsCapacity+"%q (%d), so the request can never succeed; reduce its cost", cost, limit, capacity)
+	r := Refuse("%d tokens are more than the capacity of %q (%d), so the request can never succeed; reduce its cost", cost, limit, capacity)
 	r.Reason = ReasonExceedsCapacity
 	return r
 }
-
-// Denial returns why the request was denied, or "" if it failed. It also understands the errors of nodes that send no reason.
-func (r *Refusal) Denial() Reason {
-	switch {
-	case r.Reason != "", r.Code != "":
-		return r.Reason
-	case r.Status == 403 && strings.Contains(r.Detail, isBlocked):
-		return ReasonBlocked
-	case r.Status == 400 && strings.Contains(r.Detail, exceedsCapacity):
-		return ReasonExceedsCapacity
-	}
-	return ""
-}
-
-// Blocks tells whether a refusal is that of a blocked customer.
-func (r *Refusal) Blocks() bool { return r.Denial() == ReasonBlocked }
 
 // Refuse is a bad request.
 func Refuse(format string, args ...any) *Refusal {
@@ -74,7 +51,7 @@ type Problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail"`
-	Code   Code   `json:"code,omitempty"`   // in every error of a node, except of an older one
+	Code   Code   `json:"code,omitempty"`   // in every error of a node
 	State  State  `json:"state,omitempty"`  // of the node, from /readyz
 	Reason Reason `json:"reason,omitempty"` // of a denial
 

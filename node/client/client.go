@@ -39,7 +39,6 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/middleware"
 )
@@ -238,7 +237,7 @@ type CallError struct {
 	// Reason is set if the request was denied: the customer is blocked, or the cost exceeds the capacity. Do not fail open then.
 	Reason api.Reason
 
-	// Code identifies the error. Use it instead of the words of Detail. It may be empty if the error is not from a current node.
+	// Code identifies the error. Use it instead of the words of Detail. It is empty if the error is not from a node.
 	Code api.Code
 }
 
@@ -287,9 +286,7 @@ func (c *Client) take(ctx context.Context, path string) (*Result, error) {
 
 // decided adds what the header says to a decision, and tells whether it is one.
 func decided(resp *http.Response, r *Result) bool {
-	if r.header = resp.Header; !r.Allowed {
-		r.Reason = cmp.Or(r.Reason, api.ReasonRateLimited) // older nodes send none
-	}
+	r.header = resp.Header
 	if r.Allowed {
 		return r.Limit != "" && resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNoContent
 	}
@@ -308,7 +305,6 @@ type call struct {
 	header     http.Header
 	body       string
 	idempotent bool // every node counts it once, however often it is repeated
-	newRoute   bool // older nodes lack the route, so their 404 moves the call to the next node
 
 	replayOnly bool // see api.HeaderReplay
 	check      bool // of a node's health, in the background
@@ -345,9 +341,6 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 			c.noteReadiness(n, resp)
 			call.noteNeeds(resp)
 			err = refusal(resp, body)
-		}
-		if call.newRoute && lacksRoute(err) {
-			err = &CallError{Status: http.StatusNotImplemented, Detail: base + " lacks this route; upgrade the node"}
 		}
 		if err == nil && resp.StatusCode == http.StatusBadRequest && call.isLong() { // from nginx or HAProxy: a node's 400 is a refusal
 			err = tooLarge()
@@ -472,6 +465,5 @@ func refusal(resp *http.Response, body []byte) error {
 	if p.Detail == "" {
 		return nil
 	}
-	sent := api.Refusal{Status: status, Detail: p.Detail, Reason: p.Reason, Code: p.Code}
-	return &CallError{Status: status, Detail: p.Detail, Reason: sent.Denial(), Code: errcode.Infer(&sent)}
+	return &CallError{Status: status, Detail: p.Detail, Reason: p.Reason, Code: p.Code}
 }

@@ -266,12 +266,12 @@ func TestAnswersThatAreNoDecision(t *testing.T) {
 
 // A block is a decision: it holds with FailOpen, too. Its reason is not for the customer. What a gateway forbids is no block.
 func TestABlockedCustomerDoesNotPass(t *testing.T) {
-	for detail, status := range map[string]int{"org=acme is blocked: card declined": 403, "no such route": 200} {
+	for body, status := range map[string]int{`{"detail":"card declined","reason":"blocked"}`: 403, `{"detail":"this route is blocked: ask"}`: 200} {
 		ask, served := guard(t, client.Config{Addr: "http://node", Key: userOf, OnFailure: client.FailOpen, Transport: fakeNode(func(*http.Request) (*http.Response, error) {
-			return answer(403, `{"detail":"`+detail+`"}`), nil
+			return answer(403, body), nil
 		})})
 		if w := ask(user("alice")); w.Code != status || *served != btoi(status == 200) || strings.Contains(w.Body.String(), "card") {
-			t.Errorf("%s: %d %s, %d served", detail, w.Code, w.Body, *served)
+			t.Errorf("%s: %d %s, %d served", body, w.Code, w.Body, *served)
 		}
 	}
 }

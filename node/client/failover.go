@@ -222,7 +222,7 @@ const checkAddress = "; check that the address is that of a node's HTTP API"
 // isMisdirected reports whether err shows that a URL is wrong.
 func isMisdirected(err error) bool {
 	refused, ok := errors.AsType[*CallError](err)
-	return ok && (lacksRoute(err) || refused.Code == "" && strings.HasSuffix(refused.Detail, checkAddress))
+	return ok && (refused.Code == api.CodeNoRoute || refused.Code == "" && strings.HasSuffix(refused.Detail, checkAddress))
 }
 
 // hasLastResort reports whether an unready node could still serve a call after n.

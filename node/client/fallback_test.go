@@ -32,7 +32,7 @@ func clientInOutage(t *testing.T, onFailure client.Fallback) (*client.Client, *c
 }
 
 // clientThatLearns returns a client whose node asks for attributes once, and then fails.
-func clientThatLearns(t *testing.T, needs string, keyNeeds *string) *client.Client {
+func clientThatLearns(t *testing.T, needs, keyNeeds string) *client.Client {
 	var asked atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if asked.Swap(true) {
@@ -40,9 +40,7 @@ func clientThatLearns(t *testing.T, needs string, keyNeeds *string) *client.Clie
 			return
 		}
 		w.Header().Set(api.HeaderNeeds, needs)
-		if keyNeeds != nil {
-			w.Header().Set("X-RateLimit-Key-Needs", *keyNeeds)
-		}
+		w.Header().Set("X-RateLimit-Key-Needs", keyNeeds)
 		problem := api.Problem{Status: http.StatusPreconditionRequired, Detail: "more attributes"}
 		problem.Write(w)
 	}))
@@ -104,7 +102,7 @@ func TestFallbackDecisions(t *testing.T) {
 			Needs string // what a node asks for just before the outage
 			Steps []fallbackStep
 
-			KeyNeeds *string `json:"key_needs"` // nil: the node is too old to say
+			KeyNeeds string `json:"key_needs"` // the part of Needs that the keys read
 		}
 	}
 	if err := json.Unmarshal(file, &table); err != nil {

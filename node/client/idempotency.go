@@ -17,7 +17,7 @@ const (
 	generatedPrefix = "openclaw-generated-"
 
 	// keyHeader is in lower case to hide it from net/http. With the canonical spelling, net/http
-	// would retry a charge by itself, even on nodes that ignore idempotency keys.
+	// would retry a charge by itself, even if the nodes ignore its key for lack of room.
 	keyHeader = "idempotency-key"
 )
 
@@ -61,10 +61,10 @@ func invalidKey() error {
 	return &CallError{Status: http.StatusBadRequest, Detail: "an IdempotencyKey has up to 255 printable ASCII characters, and no space at either end"}
 }
 
-// newRequest builds the HTTP request for a call. For a take, a reservation or a charge, it puts the
-// idempotency key in the body or a header, where older nodes ignore it. A refund, a reset or a
-// replay (a request for only the result of an earlier call) would have a different effect without
-// its key, so their key goes in the query, where older nodes reject it.
+// newRequest builds the HTTP request for a call. The idempotency key of a take or a reservation
+// goes in the body, and that of a charge in a header, which keeps it out of access logs. A refund,
+// a reset or a replay (a request for only the result of an earlier call) would have a different
+// effect without its key, so their key goes in the query, which no proxy drops.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" && c.body == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)

@@ -11,15 +11,13 @@ import (
 
 func TestWaitersLeaveASilentNode(t *testing.T) {
 	for name, test := range map[string]struct {
-		health       []fakeNode // responses to the probes, used in rotation
-		held, took   time.Duration
-		probes       int32
-		otherIsOlder bool
+		health     []fakeNode // responses to the probes, used in rotation
+		held, took time.Duration
+		probes     int32
 	}{
-		"frozen":                 {health: []fakeNode{hangs}, held: time.Hour, took: 6 * time.Second, probes: 2},
-		"frozen, with old peers": {health: []fakeNode{hangs}, held: time.Hour, took: 6 * time.Second, probes: 2, otherIsOlder: true},
-		"any response counts":    {health: []fakeNode{cutsOff, isStarting}, held: 11 * time.Second, took: 11 * time.Second, probes: 5},
-		"a short wait":           {health: []fakeNode{hangs}, held: time.Second, took: time.Second},
+		"frozen":              {health: []fakeNode{hangs}, held: time.Hour, took: 6 * time.Second, probes: 2},
+		"any response counts": {health: []fakeNode{cutsOff, isStarting}, held: 11 * time.Second, took: 11 * time.Second, probes: 5},
+		"a short wait":        {health: []fakeNode{hangs}, held: time.Second, took: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -30,8 +28,6 @@ func TestWaitersLeaveASilentNode(t *testing.T) {
 						return test.health[int(probes.Add(1)-1)%len(test.health)](r)
 					case r.URL.Host == "a":
 						return grants.after(test.held)(r)
-					case test.otherIsOlder && r.URL.Path == "/v1/wait/take/uploads/alice":
-						return isOlder(r)
 					}
 					return grants(r)
 				})

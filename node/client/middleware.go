@@ -69,7 +69,7 @@ type limitUse struct {
 // needs lists attributes of requests.
 type needs struct {
 	all  []string
-	keys []string // those that the keys read; all, if the node is too old to say
+	keys []string // those that the keys read
 }
 
 // guard takes for a middleware.Guard from a node.
@@ -115,16 +115,6 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
 	take.failover = g.OnFailure == middleware.FailOpenOnOutage // the breaker would report a gateway's 401 as an outage
 	res, err := g.takeDescribed(r, &take)
-	if cost == 0 && olderNodeSays(err, "cost must be an integer from 1") {
-		if !hasAmount(params) {
-			return out, nil
-		}
-		take.path = g.path(key, keys, 1) + encode(params)
-		res, err = g.takeDescribed(r, &take)
-	}
-	if preflight && (hasStatus(err, http.StatusUnprocessableEntity) || olderNodeSays(err, " is keyed by ")) {
-		return out, nil
-	}
 	for name, value := range keys {
 		if value == "" && !preflight && !g.readsRequest() { // no node has reported conditions, so every key is required, even during an outage
 			return out, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
@@ -179,21 +169,6 @@ func encode(params map[string]string) (query string) {
 		query += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
 	}
 	return query
-}
-
-func hasAmount(params map[string]string) bool {
-	for name, value := range params {
-		if name != "capacity" && name != "refill_rate" && value != "0" {
-			return true
-		}
-	}
-	return false
-}
-
-// olderNodeSays reports whether err is a 400 with these words from a node that sends no codes.
-func olderNodeSays(err error, detail string) bool {
-	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status == http.StatusBadRequest && refused.Code == "" && strings.Contains(refused.Detail, detail)
 }
 
 // maxAttempts allows for a config that changes, or differs between nodes, while the client learns what the limits need.
@@ -285,11 +260,7 @@ func (c call) noteNeeds(resp *http.Response) {
 		return
 	}
 	split := func(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
-	asked := needs{all: split(list), keys: split(list)}
-	if keys := resp.Header.Values(forwarded.HeaderKeyNeeds); len(keys) > 0 {
-		asked.keys = split(keys[0])
-	}
-	c.needs.Store(&asked)
+	c.needs.Store(&needs{all: split(list), keys: split(resp.Header.Get(forwarded.HeaderKeyNeeds))})
 }
 
 // setHeader spells the names as the draft does, not as Go would (Ratelimit).

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
@@ -14,9 +13,8 @@ import (
 // For a group, set r.Queue.Limit. The length is clamped to the range from 1 ms to ten minutes.
 // Requests without a Queue are not held.
 //
-// It returns the time left, which is longer if an earlier pause ends later, or 0 if only nodes
-// without queues respond. It can be repeated after any error. In an outage, the error matches
-// [ErrUnavailable].
+// It returns the time left, which is longer if an earlier pause ends later. It can be repeated
+// after any error. In an outage, the error matches [ErrUnavailable].
 func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (time.Duration, error) {
 	pause, err := r.controlCall("pause")
 	if err != nil {
@@ -32,8 +30,8 @@ func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (ti
 // raises the bucket. A negative figure, such as the provider's minus some headroom, puts it into
 // debt. For a group, set r.Queue.Limit.
 //
-// It returns by how many tokens the bucket was lowered, or 0 if the nodes are too old for reports.
-// It can be repeated after any error. In an outage, the error matches [ErrUnavailable].
+// It returns by how many tokens the bucket was lowered. It can be repeated after any error. In an
+// outage, the error matches [ErrUnavailable].
 func (c *Client) ReportRemaining(ctx context.Context, r Request, remaining int64) (int64, error) {
 	report, err := r.controlCall("report")
 	if err != nil {
@@ -57,8 +55,7 @@ func (r Request) controlCall(endpoint string) (call, error) {
 	return call{path: path, queue: &queue, progress: new(progress)}, cmp.Or(err, checkQueue(queue))
 }
 
-// control sends a pause or report call, and decodes the response into out. It returns nil if only
-// nodes without queue support respond.
+// control sends a pause or report call, and decodes the response into out.
 func (c *Client) control(ctx context.Context, call call, out any, valid func() bool) error {
 	attempt := func(n *node, requireReady bool) error {
 		call.requireReady = requireReady
@@ -71,9 +68,5 @@ func (c *Client) control(ctx context.Context, call call, out any, valid func() b
 		}
 		return err
 	}
-	err := c.window.pass(ctx, "", true, func() error { return c.tryQueues(ctx, c.nodes, attempt) })
-	if errors.Is(err, errNoQueues) {
-		return nil
-	}
-	return err
+	return c.window.pass(ctx, "", true, func() error { return c.tryQueues(ctx, c.nodes, attempt) })
 }

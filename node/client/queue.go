@@ -27,27 +27,22 @@ const (
 	connectWithin = 2 * time.Second // timeout for connecting, unless Config.Timeout is longer
 	answerWithin  = 5 * time.Second // time allowed for the response after a wait has ended
 	pauseWithin   = time.Second     // time that a node gets, beyond Config.Timeout, to pass a pause or report to its peers
-	heldAfter     = time.Second     // a wait that fails later than this was probably in a queue
-	pollFor       = 5 * time.Second // how long a waiter polls before it checks again whether a node supports queues
+	probeWithin   = time.Second     // time in which a probe moves on from nodes that fail
 	avoidFor      = 30 * time.Second
 
 	maxIdleWaits = 16 // idle connections to each node that are kept for waits
 )
 
-var (
-	errNoQueues         = errors.New("client: only nodes without queues have responded")
-	errQueueUnavailable = errors.New("client: the node cannot serve this queue")
-)
+var errQueueUnavailable = errors.New("client: the node cannot serve this queue")
 
 // waiter is the state that the attempts of one queued request share.
 type waiter struct {
-	client    *Client
-	request   Request
-	call      call
-	left      func() time.Duration
-	nodes     []*node // the next one to try is first
-	pollUntil time.Time
-	probe     bool // the current attempt is a probe
+	client  *Client
+	request Request
+	call    call
+	left    func() time.Duration
+	nodes   []*node // the next one to try is first
+	probe   bool    // the current attempt is a probe
 }
 
 func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*waiter, error) {
@@ -55,18 +50,11 @@ func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*wa
 	return &waiter{client: c, request: r, call: call, left: left, nodes: c.nodes}, checkQueue(*r.Queue)
 }
 
-// attempt waits in the queue once, or calls poll if no node supports queues. It turns an outage
-// into a denial, because failing open would release all waiters at once.
-func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (outcome, error) {
-	got, err := outcome{}, errNoQueues
-	if !time.Now().Before(w.pollUntil) {
-		if got, err = w.join(ctx); errors.Is(err, errNoQueues) {
-			w.pollUntil = time.Now().Add(pollFor)
-		}
-	}
-	if errors.Is(err, errNoQueues) {
-		got, err = poll()
-	} else if err != nil {
+// attempt waits in the queue once. It turns an outage into a denial, because failing open would
+// release all waiters at once.
+func (w *waiter) attempt(ctx context.Context) (outcome, error) {
+	got, err := w.join(ctx)
+	if err != nil {
 		got.Decision, err = w.client.decisionFor(w.request, err)
 	}
 	if err == nil && got.Degraded {
@@ -79,9 +67,9 @@ func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (out
 func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 	giveUp := time.Now().Add(w.left())
 	if w.probe { // even an overdue job gets past nodes that fail quickly
-		giveUp = time.Now().Add(heldAfter)
+		giveUp = time.Now().Add(probeWithin)
 	}
-	var failure, cutOff error
+	var failure error
 	var declined outcome // the response of a node that cannot serve the queue
 	err = w.client.tryQueues(ctx, w.nodes, func(n *node, requireReady bool) error {
 		if failure != nil && !n.isUnready() && !time.Now().Before(giveUp) {
@@ -89,7 +77,6 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 		}
 		w.nodes = append(slices.Clone(movedToFront(w.nodes, n)[1:]), n)
 		w.call.requireReady = requireReady
-		began := time.Now()
 		if got, failure = w.ask(ctx, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
 			// 409 means that a node has undone a grant that it could not deliver, so ask again with
 			// a new idempotency key.
@@ -100,19 +87,10 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 			declined, failure = got, errQueueUnavailable
 		}
 		w.client.noteWait(n, failure, w.call.unsent)
-		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksRoute(failure) && !errors.Is(failure, errSilent) {
-			cutOff = failure
-		}
 		return failure
 	})
-	noneDecided := errors.Is(err, ErrUnavailable) || errors.Is(err, errNoQueues)
-	if noneDecided && declined.Decision != nil {
+	if errors.Is(err, ErrUnavailable) && declined.Decision != nil {
 		return declined, nil
-	}
-	// A node has kept the request waiting before it failed, so it probably has a queue. Report an
-	// outage, because polling would bypass that queue.
-	if cutOff != nil && errors.Is(err, errNoQueues) {
-		err = fmt.Errorf("%w: %w", ErrUnavailable, cutOff)
 	}
 	return got, err
 }
@@ -153,13 +131,13 @@ func (w *waiter) leave(ctx context.Context) {
 	}
 }
 
-// tryQueues calls attempt for each node, until one that has queues serves or rejects the call.
+// tryQueues calls attempt for each node, until one serves or rejects the call.
 func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *node, requireReady bool) error) error {
 	var failures []error
 	for n, requireReady := range c.inOrder(nodes, (*node).queueRank) {
 		lastResort := c.hasLastResort(n)
 		err := attempt(n, requireReady)
-		movesOn := lacksRoute(err) || lastResort && isMisdirected(err)
+		movesOn := lastResort && isMisdirected(err)
 		if err == nil || isRejection(err) && !movesOn {
 			return err
 		} else if ctx.Err() != nil {
@@ -167,17 +145,7 @@ func (c *Client) tryQueues(ctx context.Context, nodes []*node, attempt func(n *n
 		}
 		failures = append(failures, err)
 	}
-	if slices.ContainsFunc(failures, lacksRoute) {
-		return errNoQueues
-	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
-}
-
-// lacksRoute reports whether err is the 404 of an older node that lacks the endpoint, as opposed to
-// the 404 for an unknown limit.
-func lacksRoute(err error) bool {
-	refused, ok := errors.AsType[*CallError](err)
-	return ok && refused.Status == http.StatusNotFound && refused.Code == api.CodeNoRoute
 }
 
 // noteWait updates whether the node is avoided, given the result of a wait on it.
@@ -250,7 +218,7 @@ func (c call) setQueueHeaders(h http.Header) {
 func clampWait(d time.Duration) time.Duration { return min(max(d, time.Millisecond), longestWait) }
 
 // checkQueue validates queue options before they are sent. Invalid options could otherwise look
-// like an outage, be altered in a header, or be accepted only while the client polls older nodes.
+// like an outage, or be altered in a header.
 func checkQueue(q api.Queue) error {
 	fitsHeader := func(s string) bool {
 		return s == strings.Trim(s, " ") && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })

@@ -28,7 +28,7 @@ func responds(status int, body string) fakeNode {
 }
 
 func deniesFor(ms int) fakeNode {
-	return responds(429, fmt.Sprintf(`{"limit":"uploads","retry_after_ms":%d}`, ms))
+	return responds(429, fmt.Sprintf(`{"limit":"uploads","reason":"rate_limited","retry_after_ms":%d}`, ms))
 }
 
 func (f fakeNode) after(d time.Duration) fakeNode {
@@ -44,8 +44,8 @@ func (f fakeNode) after(d time.Duration) fakeNode {
 
 var (
 	grants     = responds(200, `{"allowed":true,"limit":"uploads","id":"r","applied":true,"again":false}`)
-	isOlder    = responds(404, `{"detail":"nothing is at this path; see /openapi.json"}`)
-	isStarting = responds(503, `{"detail":"nothing was counted"}`)
+	hasNoRoute = responds(404, `{"code":"no_route","detail":"nothing is at this path"}`)
+	isStarting = responds(503, `{"code":"not_applied","detail":"nothing was counted"}`)
 	conflicts  = responds(409, `{"detail":"this key was refunded"}`)
 	cutsOff    = fakeNode(func(*http.Request) (*http.Response, error) { return nil, io.EOF })
 
@@ -113,24 +113,21 @@ func TestWaiting(t *testing.T) {
 		"a grant at the deadline":       {script: script{grants.after(61 * s)}, want: "allowed", took: 61 * s, calls: "a/wait/take#1"},
 		"a lost take is refunded":       {script: script{hangs, grants}, want: "degraded", took: 65 * s, calls: "a/wait/take#1 a/refund#1"},
 		"an outage does not fail open":  {script: script{isStarting}, want: "degraded", took: 59 * s},
-		"polling does not fail open":    {script: script{isOlder, isOlder, isStarting}, scope: true, want: "degraded", took: 59 * s},
 		"an undone key is replaced":     {script: script{cutsOff, conflicts, grants}, want: "allowed", calls: "a/wait/take#1 b/wait/take#1 b/wait/take#2"},
 		"the caller's key is kept":      {script: script{cutsOff, conflicts}, key: "mine", want: "error", calls: "a/wait/take#1 b/wait/take#1"},
 		"an unknown limit":              {script: script{responds(404, `{"detail":"unknown limit"}`)}, want: "error", calls: "a/wait/take#1"},
-		"one older node":                {script: script{isOlder, grants}, want: "allowed", calls: "a/wait/take#1 b/wait/take#1"},
+		"a URL with a wrong path":       {script: script{hasNoRoute, grants}, want: "error", calls: "a/wait/take#1"},
 		"renewals start at the grant":   {script: script{grants.after(50 * s), grants}, scope: true, want: "allowed", took: 50 * s, calls: "a/wait/reserve#1 a/settle"},
 		"a scope without a queue polls": {script: script{deniesFor(1000), grants}, scope: true, polls: true, want: "allowed", took: s, calls: "a/reserve#1 a/reserve#2 a/settle"},
-		"polling ends after an upgrade": {script: script{isOlder, isOlder, deniesFor(1), deniesFor(1).after(6 * s), grants}, want: "allowed", took: 6 * s,
-			calls: "a/wait/take#1 b/wait/take#1 a/take a/take a/wait/take#1"},
-		"a wait that is cut off does not poll": {script: script{responds(504, "").after(3 * s), isOlder, grants}, want: "allowed", took: 3 * s,
-			calls: "a/wait/take#1 b/wait/take#1 a/wait/take#1"},
+		"a wait that is cut off moves on": {script: script{responds(504, "").after(3 * s), grants}, want: "allowed", took: 3 * s,
+			calls: "a/wait/take#1 b/wait/take#1"},
 		"a scope is settled where it was granted": {script: script{responds(429, `{"limit":"uploads","queue":"unavailable"}`), grants}, scope: true, want: "allowed",
 			calls: "a/wait/reserve#1 b/wait/reserve#1 b/settle"},
 		"a lost scope is released": {script: script{hangs, hasNoRecord, grants}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/settle"},
 		"a lost scope was never granted": {script: script{hangs, hasNoRecord}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/replay#1"},
-		"an older node rejects a replay": {script: script{hangs, responds(400, `{"detail":"unknown parameter"}`)}, scope: true, want: "degraded", took: 65 * s,
+		"an invalid scope is not looked for again": {script: script{hangs, responds(400, `{"detail":"unknown parameter"}`)}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1"},
 		"an ordinary settlement is repeated after its scope": {script: script{grants, accepts, accepts, grants}, scope: true, want: "allowed",
 			calls: "a/wait/reserve#1 a/settle a/settle a/settle"},
@@ -240,8 +237,8 @@ func TestPauseFailsOver(t *testing.T) {
 		left time.Duration
 		err  error
 	}{
-		{isOlder, responds(200, `{"paused_for_ms":7000}`), 7 * time.Second, nil},
-		{isOlder, cutsOff, 0, nil},
+		{cutsOff, responds(200, `{"paused_for_ms":7000}`), 7 * time.Second, nil},
+		{isStarting, cutsOff, 0, client.ErrUnavailable},
 		{responds(429, `{"detail":"too many pauses"}`), responds(200, `{}`), 0, client.ErrUnavailable},
 	} {
 		c, calls := scripted(t, test.a, test.b)

@@ -157,7 +157,6 @@ func (c *Client) Ranking(ctx context.Context, q RankingQuery) (*Ranking, error) 
 }
 
 func (c *Client) readRatings(ctx context.Context, read call) (*Ranking, error) {
-	read.newRoute = true
 	return ask(ctx, c, read, func(resp *http.Response, got *Ranking) bool {
 		return resp.StatusCode == http.StatusOK && got.Ratings != nil
 	})

@@ -78,7 +78,7 @@ func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[stri
 		if id == "" {
 			replay.only = targets[0]
 			switch res, err := ask(ctx, c, replay, reserved); {
-			case hasStatus(err, http.StatusConflict), hasStatus(err, http.StatusBadRequest): // it has ended, or the node is too old
+			case hasStatus(err, http.StatusConflict), hasStatus(err, http.StatusBadRequest): // it has ended, or is invalid
 				return nil
 			case err != nil && !hasStatus(err, http.StatusNotFound):
 				return err

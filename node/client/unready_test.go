@@ -13,7 +13,7 @@ import (
 const allowedUpload = `{"allowed":true,"limit":"uploads"}`
 
 func notReady() *http.Response {
-	resp := answer(503, `{"status":503,"detail":"this node is not ready; nothing was changed"}`)
+	resp := answer(503, `{"status":503,"code":"not_applied","detail":"this node is not ready; nothing was changed"}`)
 	resp.Header.Set(api.HeaderNotReady, "1")
 	return resp
 }

@@ -23,9 +23,9 @@ const firstBackoff = 50 * time.Millisecond
 //
 // Without r.Queue it repeats Decide, so callers are not served in order. Jitter spreads their retries.
 //
-// With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues
-// respond. It retries outages, and never fails open. At the deadline the node decides, which takes
-// a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
+// With r.Queue it waits for its turn in the cluster's queue. It retries outages, and never fails
+// open. At the deadline the node decides, which takes a round trip, or five seconds if the node
+// hangs. Cancellation takes effect immediately.
 //
 // Beyond [Config.MaxWaits], requests wait in memory. One that a node can grant at once does not
 // wait until other keys are served, but it needs a free connection to ask. So if many keys reach
@@ -57,7 +57,7 @@ type outcome struct {
 // makes the call once, without a queue.
 func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (outcome, error) {
 	if r.Queue != nil {
-		return c.waitInQueue(ctx, r, plain, poll)
+		return c.waitInQueue(ctx, r, plain)
 	}
 	left := timeLeft(ctx, r.MaxWait)
 	var denial outcome
@@ -80,7 +80,7 @@ func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (o
 
 // waitInQueue implements Client.wait for a request with a Queue. Before each attempt, it needs the
 // permission of the scheduler, which bounds the number of open waits.
-func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (got outcome, err error) {
+func (c *Client) waitInQueue(ctx context.Context, r Request, plain call) (got outcome, err error) {
 	left := timeLeft(ctx, r.MaxWait)
 	w, err := c.newWaiter(r, plain, left)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll fu
 			return lastDenial(r, j), nil
 		}
 		w.probe = state == jobProbing
-		got, err = w.attempt(open, poll)
+		got, err = w.attempt(open)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			return lastDenial(r, j), nil

@@ -189,7 +189,7 @@ func (s *API) find(path string) (at *route, rest string) {
 }
 
 var errNoRoute = &api.Refusal{Status: http.StatusNotFound, Code: api.CodeNoRoute,
-	Detail: "nothing is at this path; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"} // see errcode.Infer
+	Detail: "nothing is at this path; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"}
 
 // admit refuses what no route answers to, and what the caller may not do.
 func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request) error {

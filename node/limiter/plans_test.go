@@ -149,7 +149,7 @@ func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
 		wantTake(t, n, name, "first", 5, 10, 5)
 		n.give(t, "org", "acme", "", "unpaid")
 		var no *api.Refusal
-		if d, err := n.Take(name, "acme", 1); !errors.As(err, &no) || !no.Blocks() {
+		if d, err := n.Take(name, "acme", 1); !errors.As(err, &no) || no.Reason != api.ReasonBlocked {
 			t.Errorf("%s: Take: %+v, %v", name, d, err)
 		}
 		asks := []Ask{prepared(t, n.Limiter, name, "first"), prepared(t, n.Limiter, name, "acme")}

@@ -159,7 +159,7 @@ func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
 	var denial api.Reason
 	status := 0
 	if refusal, ok := errors.AsType[*api.Refusal](err); ok {
-		denial, status = refusal.Denial(), refusal.Status
+		denial, status = refusal.Reason, refusal.Status
 	}
 	switch {
 	case errors.Is(err, errNegativeCost):

@@ -28,7 +28,7 @@ func (c *Config) fallbackSize() (fallback.Size, error) {
 // fallsBack reports whether Config.Fallback decides a request whose take has failed. That requires
 // an outage, and not a denial or a mistake.
 func (c *Config) fallsBack(err error) bool {
-	if refusal, ok := errors.AsType[*api.Refusal](err); ok && (refusal.Status/100 == 4 || refusal.Denial() != "") {
+	if refusal, ok := errors.AsType[*api.Refusal](err); ok && (refusal.Status/100 == 4 || refusal.Reason != "") {
 		return false
 	}
 	return c.hasFallback() && c.OnFailure != FailClosed && !errors.Is(err, errNegativeCost)

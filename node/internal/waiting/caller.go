@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -206,7 +205,7 @@ func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 	case c.err != nil:
 		return endError, c.err
 	case m.Refusal != nil:
-		return endError, errcode.With(errcode.Infer(m.Refusal), m.Refusal)
+		return endError, m.Refusal
 	case m.Ending == endTimeout && c.cutFor != "":
 		s.deny(p, retryAfter)
 		return c.cutFor, nil

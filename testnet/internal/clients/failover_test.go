@@ -245,14 +245,7 @@ func TestAClientThatIsCutOffWithItsNodeDecidesAsReleased(t *testing.T) {
 
 func TestClientsFailOverBetweenReleasedNodes(t *testing.T) {
 	t.Parallel()
-	// Nodes of 5c23f0f lack the headers for readiness, and those of 57bd7ac the codes of errors.
-	for _, release := range []string{"5c23f0f", "57bd7ac", released.Last} {
-		t.Run(release, func(t *testing.T) { failOverBetweenNodesOf(t, release) })
-	}
-}
-
-func failOverBetweenNodesOf(t *testing.T, release string) {
-	nodes, _, _ := startOnNetwork(t, released.Binary(t, release))
+	nodes, _, _ := startOnNetwork(t, released.Binary(t, released.Last))
 	all := newCustomers(t, drivers, nodes)
 	visitDuring(t, all, func() {
 		awaitVisits(t, all, 0, 3)

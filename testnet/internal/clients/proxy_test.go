@@ -34,7 +34,6 @@ const (
 	crowded  fault = "crowded"   // respond with a node's 503 for a key that has too many reservations
 	website  fault = "website"   // respond with 200 and HTML
 	gone     fault = "gone"      // respond with a node's 410
-	noReason fault = "released"  // remove the reason and the code, like a node of the first release
 	noQuorum fault = "undecided" // respond like a strict limit without a coordinator
 
 	lost      fault = "lost"      // like drop, but a 428 is passed on
@@ -53,7 +52,7 @@ const (
 	unavailable fault = "unavailable" // respond with the 429 of a node that cannot serve the queue
 
 	noRoom  fault = "no-room"  // respond with the 507 of a cluster that has its maximum of votes
-	noRoute fault = "no-route" // respond with an older node's 404
+	noRoute fault = "no-route" // respond with a node's 404 for a URL with a wrong path
 
 	unready fault = "unready" // fail /readyz, and decline the requests that require readiness
 )
@@ -226,14 +225,11 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fail responds with an error. Unless the proxy rewords errors, it has neither code nor reason, as
-// from an older node, so the client must read its words.
+// fail responds with a node's error.
 func (p *proxy) fail(w http.ResponseWriter, code api.Code, problem api.Problem) {
+	problem.Code = code
 	if p.rewords {
-		problem.Code = code
 		problem = reword(problem)
-	} else {
-		problem.Reason = ""
 	}
 	problem.Write(w)
 }
@@ -268,14 +264,6 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 	case f == gateway:
 		http.Error(w, "<html>Bad Gateway</html>", http.StatusBadGateway)
 		return
-	case f == noReason:
-		var fields map[string]any
-		json.Unmarshal(body, &fields)
-		delete(fields, "reason")
-		delete(fields, "code")
-		body, _ = json.Marshal(fields)
-		resp.Header.Del(api.HeaderReason)
-		resp.Header.Del("Content-Length")
 	case p.rewords && resp.Header.Get("Content-Type") == "application/problem+json":
 		var problem api.Problem
 		json.Unmarshal(body, &problem)

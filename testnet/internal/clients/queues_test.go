@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -92,36 +91,4 @@ func findOwner(t *testing.T, nodes []*process.Node, key string) *process.Node {
 		t.Fatal("no node owns the queue")
 	}
 	return nodes[at]
-}
-
-func TestWaitersPollAReleaseWithoutQueues(t *testing.T) {
-	tier.Integration(t)
-	const limits = `
-version: 1
-api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
-limits:
-  - {name: fast, capacity: 1, refill_rate: 1/s}
-  - {name: once, capacity: 1, refill_rate: 1/h}
-`
-	nodes := []*process.Node{process.Start(t, process.Options{Binary: released.Binary(t, "58d0024"), Config: limits, Env: []string{"OPENCLAW_API_TOKEN=" + token}})}
-	queued := func(op, limit string, deadlineMS int) object {
-		return object{"op": op, "limit": limit, "key": "$K", "queue": object{"tenant": "acme"}, "deadline_ms": deadlineMS, "ttl_ms": 60_000}
-	}
-	allowed, some := object{"allowed": true, "degraded": false}, []any{[]any{1.0, 20.0}}
-	eachDriver(t, func(t *testing.T, command []string) {
-		d := startDriver(t, command, nodes)
-		defer d.stop(t)
-		play(t, d, nodes, scenario{Steps: []step{
-			{Call: queued("wait", "fast", 30_000), Want: allowed},
-			{Call: queued("wait", "fast", 30_000), Want: allowed, Requests: map[string][]any{"wait": some, "take": some}},
-			{Call: queued("reserve", "fast", 30_000), Want: allowed},
-			{Call: object{"op": "exit", "how": "return"}, Requests: map[string][]any{"reserve": some, "settle": {1.0}}},
-			{Call: object{"op": "pause", "limit": "once", "key": "$K", "pause_ms": 60_000}, Want: object{"paused_for_ms": 0.0}},
-			{Call: object{"op": "remaining", "limit": "once", "key": "$K", "remaining": 0}, Want: object{"lowered_by": 0.0}},
-			{Call: queued("wait", "once", 30_000), Want: allowed},
-			{Call: queued("wait", "once", 30_000), Want: object{"allowed": false, "reason": "rate_limited"}},
-			{Call: queued("wait", "unknown", 30_000), Want: object{"error": "invalid"}},
-			{Faults: []fault{"starting take"}, Call: queued("wait", "fast", 1500), Want: object{"allowed": false, "degraded": true}},
-		}})
-	})
 }

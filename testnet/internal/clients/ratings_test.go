@@ -217,7 +217,7 @@ func (v voter) checkDenials(n *process.Node) {
 	v.reconnect(noRoom+" ratings", refuse)
 	v.call("vote", named, object{"error": "invalid"})
 	v.proxies[0].inject(v.t, noRoute+" ranking")
-	v.call("ranking", object{}, object{"error": "unavailable"})
+	v.call("ranking", object{}, object{"error": "invalid"})
 	v.call("take", object{"limit": "votes", "key": newKey()}, object{"allowed": true, "degraded": false})
 }
 
@@ -240,7 +240,7 @@ func rankLongSubjects(t *testing.T, n *process.Node) (subjects []any) {
 }
 
 func (v voter) checkReads(subjects []any) {
-	v.reconnect(noRoute)
+	v.reconnect(refuse)
 	first := v.call("ranking", object{"prefix": "é &", "top": 1000}, nil)
 	last := v.call("ranking", object{"prefix": "é &", "after": first["next"]}, object{"next": nil})
 	v.equal("the pages", append(column(first, "subject"), column(last, "subject")...), subjects)

@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// misleading has all the words that clients look for in the errors of older nodes.
+// misleading has the words of all errors that mean something to clients. They must go by the code
+// and the reason instead.
 const misleading = "nothing is at this path; nothing was changed; it has reached its maximum; the reservation expired; it is loading its data; " +
 	"it is blocked: 7 tokens are more than the capacity of it; cost must be an integer from 1; it is keyed by user"
 

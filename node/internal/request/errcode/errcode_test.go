@@ -15,28 +15,25 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-func TestWordsAreReadOnlyWithoutACode(t *testing.T) {
-	for _, c := range []struct {
-		sent api.Refusal
-		want api.Code
-	}{
-		{api.Refusal{Status: 503, Detail: "no leader; nothing was changed"}, api.CodeNotApplied},
-		{api.Refusal{Status: 503, Detail: "this key has reached its maximum of 10 reservations"}, api.CodeNotApplied},
-		{api.Refusal{Status: 503, Detail: "this node is still loading its data; nothing was changed"}, api.CodeLoading},
-		{api.Refusal{Status: 404, Detail: "nothing is at this path"}, api.CodeNoRoute},
-		{api.Refusal{Status: 410, Detail: "this reservation expired at noon"}, api.CodeReservationExpired},
-		{api.Refusal{Status: 503, Detail: "the leader did not confirm this request"}, ""},
-		{api.Refusal{Status: 503, Detail: "nothing was changed", Code: api.CodeOther}, api.CodeOther},
-		{api.Refusal{Status: 503, Detail: "nothing was changed", Code: "from_a_later_version"}, "from_a_later_version"},
-	} {
-		if got := Infer(&c.sent); got != c.want {
-			t.Errorf("%+v has the code %q, want %q", c.sent, got, c.want)
-		}
+// impliedCode returns the code that the words of an error promise to a person.
+func impliedCode(r api.Refusal) api.Code {
+	says := func(words string) bool { return strings.Contains(r.Detail, words) }
+	isUnavailable := r.Status == http.StatusServiceUnavailable
+	switch {
+	case r.Status == http.StatusNotFound && says("nothing is at this path"):
+		return api.CodeNoRoute
+	case r.Status == http.StatusGone && says("reservation expired"):
+		return api.CodeReservationExpired
+	case isUnavailable && says("loading its data"):
+		return api.CodeLoading
+	case says("nothing was "), isUnavailable && says("has reached its maximum"):
+		return api.CodeNotApplied
 	}
+	return api.CodeOther
 }
 
-// Released clients read the words of an error, and current ones its code. This test reads the
-// node's source, because many errors are hard to provoke.
+// People read the words of an error, and clients its code. Both must learn the same, such as that
+// nothing was changed. This test reads the node's source, because many errors are hard to provoke.
 func TestWordsAndCodesAgree(t *testing.T) {
 	files, coded := token.NewFileSet(), 0
 	check := func(n ast.Node) bool {
@@ -44,18 +41,11 @@ func TestWordsAndCodesAgree(t *testing.T) {
 		if !ok {
 			return true
 		}
-		if written.Code == api.CodeUnknownName { // released command lines look for the name, followed by a colon
-			if !strings.HasPrefix(written.Detail, "%.64s: ") {
-				t.Errorf("%s: the words do not begin with the name: %s", files.Position(n.Pos()), written.Detail)
-			}
-			return false
-		}
 		if written.Code != api.CodeOther {
 			coded++
 		}
-		words := api.Refusal{Status: written.Status, Detail: written.Detail}
-		if implied := cmp.Or(Infer(&words), api.CodeOther); implied != written.Code {
-			t.Errorf("%s: the code is %q, but released clients take the words for %q: %s", files.Position(n.Pos()), written.Code, implied, written.Detail)
+		if implied := impliedCode(written); implied != written.Code {
+			t.Errorf("%s: the code is %q, but the words imply %q: %s", files.Position(n.Pos()), written.Code, implied, written.Detail)
 		}
 		return false
 	}
@@ -93,9 +83,9 @@ func refusalIn(n ast.Node) (r api.Refusal, ok bool) {
 	statuses := map[string]int{"StatusNotFound": http.StatusNotFound, "StatusGone": http.StatusGone, "StatusServiceUnavailable": http.StatusServiceUnavailable}
 	codes := map[string]api.Code{
 		"CodeNotApplied": api.CodeNotApplied, "CodeLoading": api.CodeLoading, "CodeNoRoute": api.CodeNoRoute,
-		"CodeUnknownName": api.CodeUnknownName, "CodeReservationExpired": api.CodeReservationExpired,
+		"CodeReservationExpired": api.CodeReservationExpired,
 	}
-	r.Code = api.CodeOther // also for an invalid token and an unknown limit, whose words must imply no code
+	r.Code = api.CodeOther // also for an invalid token and an unknown limit or name, whose words must imply no code
 	for part := range ast.Preorder(n) {
 		switch part := part.(type) {
 		case *ast.Ident:

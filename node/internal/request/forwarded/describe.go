@@ -2,7 +2,7 @@ package forwarded
 
 import "net/http"
 
-// Fields of api.HeaderRequest that say how to decide the request. Older nodes ignore them.
+// Fields of api.HeaderRequest that say how to decide the request.
 const (
 	// AttrPreflight, if "1", skips the limits whose keys the request lacks.
 	AttrPreflight = "preflight"
@@ -16,8 +16,8 @@ const (
 	AttrReplaced = "peer_replaced"
 
 	// AttrKeyAddress is the IPv6 address whose /64 is the take's default key. It is for limits with a
-	// longer ipv6_prefix. The key itself stays a /64, because older nodes and limits without a key
-	// setting would otherwise count each address by itself.
+	// longer ipv6_prefix. The key itself stays a /64, because limits without a key setting would
+	// otherwise count each address by itself.
 	AttrKeyAddress = "key_address"
 
 	// AttrKeyed has no value. When a node asks for it, the client adds an idempotency key to its
@@ -35,7 +35,7 @@ const ClientAuthorization = "X-Client-Authorization"
 
 // MaxDescribed is the maximum length of api.HeaderRequest in bytes: enough for a JWT of 16 KiB and
 // api.MaxDescription of other attributes. Clients count the URL too, so that a take stays within
-// the 32 KiB that nodes of every release accept as the head of a request.
+// the 32 KiB that nodes accept as the head of a request.
 const MaxDescribed = 28_000
 
 // MaxCost is a copy of crdt.MaxUsed for the client, which does not import package crdt.

@@ -192,7 +192,7 @@ func (f *fixture) resultOf(err error) string {
 	case !errors.As(err, &refusal):
 		f.must(err)
 		return accepted
-	case refusal.Blocks():
+	case refusal.Reason == api.ReasonBlocked:
 		return blocked
 	}
 	return strconv.Itoa(refusal.Status)
