@@ -15,6 +15,7 @@
 //	                                    TestRollingUpgradeKeepsPrepaidBalances
 //	                                    TestStrictLimitsSurviveUpgradesAndRollbacks
 //	                                    TestReleasesShareTheRaftLog
+//	                                    TestMinVersionIsWhatTheLastReleaseAnnounces
 //	                                    TestLedgerSurvivesAnUpgradeARollbackAndAnotherUpgrade
 //
 // The golden files of crdt, gossip and persist hold the bytes of frames and of stored segments.
