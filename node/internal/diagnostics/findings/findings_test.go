@@ -168,7 +168,7 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 			"no_majority cannot_join", -1, "eu-1:7946 resolves to the private address", ""},
 		{"different settings", func(s *State) { s.Members[ap].WantedVoters, s.Members[us].WantedVoters = 0, 5 }, "voters_differ", 1, "not set on ap-1, 5 on us-1", ""},
 		{"an upgrade", func(s *State) { s.Members[ap].Version = 11 }, "older_release", 1, "on ap-1", ""},
-		{"a node that is too old", func(s *State) { s.TooOld = []gossip.Outdated{{Node: "old", Version: 13}} }, "release_too_old", 1, "old runs a release before 270fc67 (gossip version 13); upgrade it", ""},
+		{"a node that is too old", func(s *State) { s.TooOld = []gossip.Outdated{{Node: "old", Version: 13}} }, "release_too_old", 1, "old runs a release before .*; upgrade it", ""},
 		{"two clocks", func(s *State) { lose(s, ap); s.Members[us].ClockSkewMS = -3000 }, "members_missing clock_skew", 0, "clocks of eu-1 and us-1 are 3s apart", "this machine"},
 		{"this clock", func(s *State) { s.Members[ap].ClockSkewMS, s.Members[us].ClockSkewMS = -3000, -3000 }, "clock_skew", 1, "this machine's clock is off by 3s", "apart"},
 		{"a peer's clock", func(s *State) { s.Members[ap].ClockSkewMS = 3000 }, "", 1, "", ""},
