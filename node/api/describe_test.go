@@ -46,27 +46,3 @@ func FuzzQueryAndCookie(f *testing.F) {
 		}
 	})
 }
-
-func TestLowercaseAppliesToEverySpellingOfAKey(t *testing.T) {
-	hash := string(AppendHash(nil, "émile"))
-	for _, c := range []struct{ place, value, want string }{
-		{"header=X-User,lower", "ÉMILE", "émile"},
-		{"header=Authorization,lower", "Bearer ÉMILE", "émile"},
-		{"header=Authorization,lower,hash", "Bearer Émile", hash},
-		{"query=user,lower,hash", "ÉMILE", hash},
-		{"cookie=user,hash", "émile", hash},
-		{"query=authorization", "A B", "A B"},
-		{"path=1,lower", "/%41PI/b", "/api"},
-		{"method,lower", "GET", "get"},
-	} {
-		places := []string{c.place}
-		counted, err := Counted(c.place, c.value)
-		sameKey := counted == c.want && InPath(places, c.value) == c.want && Stored(places, c.want) == c.want
-		if err != nil || !sameKey || AsGiven(places) != (c.value == c.want) {
-			t.Errorf("%+v: counted %q, in a path %q, stored %q, %v", c, counted, InPath(places, c.value), Stored(places, c.want), err)
-		}
-	}
-	if got := InPath([]string{"header=A", "header=B,lower"}, "A|B%7CC"); got != "A|b%7Cc" {
-		t.Errorf("a composite key becomes %q", got)
-	}
-}

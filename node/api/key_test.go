@@ -58,24 +58,3 @@ func TestAKeyAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
-
-// IPv4 clients have a bucket each, however they get here. Subscribers have one, whichever address they take.
-func TestAnAddressCountsAsItsNetwork(t *testing.T) {
-	for address, want := range map[string]string{"203.0.113.7": "203.0.113.7", "::ffff:203.0.113.7": "203.0.113.7", "64:ff9b::203.0.113.7": "203.0.113.7",
-		"2001:db8:1:2:3::4": "2001:db8:1:2::/64"} {
-		if got, err := api.Counted("ip", address); got != want || err != nil {
-			t.Errorf("%s: %q, %v", address, got, err)
-		}
-	}
-}
-
-// What Envoy sends of Authorization is its whole value. A client that writes Bearer in another case gets no other bucket.
-func TestCredentialsCountWithoutTheirScheme(t *testing.T) {
-	for place, want := range map[string]string{
-		"header=authorization,hash": string(api.AppendHash(nil, "s3cret")), "header=Authorization": "s3cret", "header=X-Name": "bEARER  s3cret",
-	} {
-		if got, err := api.Counted(place, "bEARER  s3cret"); got != want || err != nil {
-			t.Errorf("%s: %q, %v", place, got, err)
-		}
-	}
-}

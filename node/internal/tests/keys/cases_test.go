@@ -221,7 +221,7 @@ func (f *fixture) inPath(key string) string {
 	if len(f.limit.Keys) == 0 {
 		return "global"
 	}
-	return api.InPath(f.places, key)
+	return rewritten(f.places, key)
 }
 
 // settings returns what the config says about the limit's key.

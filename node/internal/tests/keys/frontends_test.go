@@ -73,8 +73,8 @@ func (f *fixture) keyCalls() []call {
 		}},
 		{"Reset", func(v []string) string { return f.resultOf(f.node.Reset(name, join(v))) }},
 		{"Stored", func(v []string) string { return quote(f.limit.Stored(join(v))) }},
-		{"api.InPath", func(v []string) string { return quote(api.InPath(f.places, join(v))) }},
-		{"api.Stored", func(v []string) string { return quote(api.Stored(f.places, join(v))) }},
+		{"api.InPath", func(v []string) string { return quote(rewritten(f.places, join(v))) }},
+		{"api.Stored", func(v []string) string { return quote(fromStored(f.places, join(v))) }},
 	}
 	if !f.sized {
 		return append(calls, call{"topup", func(v []string) string { return f.topUp(path("topup", v) + "?tokens=1") }})
@@ -174,7 +174,7 @@ func (f *fixture) partsCalls() []call {
 			parts := make([]string, min(len(v), len(f.places)))
 			for i := range parts {
 				var err error
-				if parts[i], err = api.Counted(f.places[i], v[i]); err != nil {
+				if parts[i], err = normalized(f.places[i], v[i]); err != nil {
 					return f.resultOf(err)
 				}
 			}

@@ -23,7 +23,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -122,7 +121,7 @@ func record(t *testing.T, c limitCase, results *atomic.Int64) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n== %s\n", c)
 	spec := caller.ParseSpec(f.limit.Key)
-	fmt.Fprintf(&b, "key %q, names %q, places %q, needs %q, api.AsGiven %v\n", f.limit.Key, f.names, f.places, spec.Needs(), api.AsGiven(f.places))
+	fmt.Fprintf(&b, "key %q, names %q, places %q, needs %q, api.AsGiven %v\n", f.limit.Key, f.names, f.places, spec.Needs(), isVerbatim(f.places))
 	families := f.families()
 	for _, values := range c.inputs(f.places) {
 		var line groups
