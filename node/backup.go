@@ -22,8 +22,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The replica.Kind.ID of each collection in a backup. Kind 3 is left out, because it is only a view
-// of the customers' records for older nodes.
+// The replica.Kind.ID of each collection in a backup.
 const (
 	reservationsKind = account.ReservationsKind
 	bucketsKind      = account.BucketsKind

@@ -30,8 +30,8 @@
 // A key that has another number of parts, such as "acme:ann" for key: [org, user], counts as the first part for blocks
 // and exemptions. No plan or erasure applies to it.
 //
-// The other promoted methods, and the embedded fields Limiter, Reservations and Ratings, are kept for compatibility. They expose the
-// node's internals, and are not meant for new programs.
+// The other promoted methods, and the embedded fields Limiter, Reservations and Ratings, expose the
+// node's internals. They are not stable.
 //
 // # Implementation
 //

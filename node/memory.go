@@ -77,7 +77,7 @@ func (n *Node) recallMemoryOf(ctx context.Context, m gossip.Member) (hasSameLimi
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Lease)
 	defer cancel()
 	state, err := n.gossip.Call(ctx, m, peerapi.MethodMemoryHistory, nil)
-	if err == nil { // an older release does not know the method
+	if err == nil {
 		hasSameLimit, _ = n.memory.Recall(state) // it is empty if the peer knows nothing
 	}
 	return hasSameLimit

@@ -12,8 +12,7 @@ import (
 // with its data and without its vote.
 //
 // Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid
-// region name. Older releases reject a roster with a new state or field, and the entry can outlast
-// a rollback. They pass an entry of this form on unchanged, and treat the member as forgotten.
+// region name. Stored rosters have that form.
 const evictedPrefix = "evicted "
 
 // evictionLead is how far the counter of an eviction entry is above all other counters. The evicted

@@ -86,7 +86,7 @@ func (a *Agreement) withheldVersion() int {
 func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	for _, m := range v.Members {
 		switch {
-		case peerapi.Supports(m, needs, peerapi.AssumeOlder) || m.Node == v.Self:
+		case peerapi.Supports(m, needs) || m.Node == v.Self:
 		case m.Version == 0 || a.isUnknown(m):
 			silent = append(silent, m.Node)
 		default:
@@ -108,7 +108,7 @@ func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	unknown := func(needs int) bool {
 		return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool {
-			return !peerapi.Supports(m, needs, peerapi.AssumeOlder) && a.isUnknown(m)
+			return !peerapi.Supports(m, needs) && a.isUnknown(m)
 		})
 	}
 	if !unknown(gossip.Version) {

@@ -29,7 +29,7 @@ const (
 	HeaderIgnored         = "X-RateLimit-Ignored" // parameters of the request that had no effect
 
 	// HeaderAmounts is a request header. With the value "optional", a take treats an amount that it was not given as a check does: it
-	// takes nothing, and requires that a token is left. Older nodes ignore it, whereas they would reject a new parameter.
+	// takes nothing, and requires that a token is left.
 	HeaderAmounts = "X-RateLimit-Amounts"
 
 	// HeaderTimeout is a request header: the milliseconds for which the client waits. If the call may take longer because of a strict limit, the

@@ -61,7 +61,7 @@ type ToppedUp struct {
 	Capacity  float64 `json:"capacity"` // without top-ups
 	Quota
 
-	ID         string `json:"id,omitempty"` // identifies the top-up for a revocation; empty while the cluster has older nodes
+	ID         string `json:"id,omitempty"` // identifies the top-up for a revocation
 	Again      bool   `json:"again"`        // the request repeats an earlier one, so nothing has changed
 	Idempotent bool   `json:"idempotent"`   // false: a retry would count again
 	Revoked    bool   `json:"revoked,omitempty"`

@@ -62,7 +62,7 @@ func (r *Clock) noteStored(reading crdt.Instant, at time.Time) {
 }
 
 // FollowSteady makes the refill clock for on_partition: quorum, which falls behind with every
-// restart, catch up with Steady once all members are present. An erasure by an older release
+// restart, catch up with Steady once all members are present. A stored erasure without a reading of Steady
 // removes the buckets that were last used before a reading of that clock. If the clock lagged
 // behind Steady, the erasure would miss the most recently used strict buckets.
 func (r *Clock) FollowSteady() {

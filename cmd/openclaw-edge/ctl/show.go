@@ -67,7 +67,7 @@ func (s *session) note(format string, args ...any) {
 	}
 }
 
-// sayNodes says how many nodes have confirmed a write. Older nodes do not report it.
+// sayNodes says how many nodes have confirmed a write.
 func (s *session) sayNodes(nodes int) {
 	if nodes > 0 {
 		s.note("confirmed by %s", Plural(nodes, "node"))

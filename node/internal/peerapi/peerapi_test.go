@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/openclaw/edge/gossip"
 )
 
 // constants returns the names that a file of this package gives to each number.
@@ -50,14 +48,6 @@ func TestEachMethodHasItsOwnNumber(t *testing.T) {
 	}
 }
 
-func TestThisNodeAnnouncesEveryFeature(t *testing.T) {
-	for version, names := range constants(t, "versions.go") {
-		if version > gossip.Version {
-			t.Errorf("%s: version %d is not announced yet; raise protocol.Version", names, version)
-		}
-	}
-}
-
 func TestNoOtherPackageHasSuchNumbers(t *testing.T) {
 	for _, found := range search(t, `gossip\.Method *= *\d+|gossip\.Method\(\d+\)|\w+Since *= *[1-9]\d*`) {
 		t.Errorf("%s belongs into package peerapi", found)
@@ -77,7 +67,7 @@ func TestNoOtherPackageComparesVersions(t *testing.T) {
 	const versionLast = compared + `m\.Version\b|Since` + compared + `\S+\.Version\b`
 	for _, found := range search(t, versionFirst+"|"+versionLast) {
 		if !slices.Contains(allowed, found) {
-			t.Errorf("%s: use peerapi.Supports or peerapi.AllSupport", found)
+			t.Errorf("%s: use peerapi.Supports", found)
 		}
 	}
 }

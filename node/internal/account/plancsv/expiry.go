@@ -10,8 +10,7 @@ import (
 )
 
 // The expiry of an override is written in the same cell as its number: "250000 until 2030-01-31" or
-// "250000 for 7d". Older releases reject such cells, whereas they would ignore a separate column
-// and make the override permanent.
+// "250000 for 7d".
 var withExpiry = regexp.MustCompile(`(?i)^(.+?)\pZ+(for|until)\pZ+(.+)$`)
 
 var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|expires_at)$`)

@@ -11,7 +11,7 @@ const minMemoryPercent = 75
 
 // Memory is what a member has announced about its memory.
 type Memory struct {
-	MiB    int64 // the lower of --max-memory and its hard limit; 0 if it has announced none, as older releases do
+	MiB    int64 // the lower of --max-memory and its hard limit; 0 if it has announced none
 	HasMax bool  // it has --max-memory
 }
 
