@@ -206,16 +206,14 @@ func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
 		return err
 	}
-	err := StoreTopUp(n, l, key, tokens)
+	err := n.storeTopUp(l, key, tokens)
 	if err == nil && n.cfg.ToppedUp != nil {
 		n.cfg.ToppedUp(&Ask{Key: key, Decision: Decision{Limit: l, Cost: tokens}})
 	}
 	return err
 }
 
-// StoreTopUp is like TopUp, but does not call the hook Config.ToppedUp. It is for a caller that
-// logs the top-up itself.
-func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
+func (n *Limiter) storeTopUp(l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}
