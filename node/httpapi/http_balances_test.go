@@ -107,7 +107,7 @@ plans: {pro: {quota: 50}, team: {quota: 90}}`
 	misplaced := []string{"key,plan\npro,$", "key,quota\n5,$", "key,quota.refill_rate\n5,$", "key,blocked,blocked_until\na,b,$", "key,blocked,blocked_for\na,b,$",
 		"POST /v1/take/$/quota", "POST /v1/take/address?ip=$", "POST /v1/settle/$?used=1", "GET /v1/usage?$=key", "GET /-/plans/$==", "GET /-/usage?limit=$",
 		"DELETE /v1/topup/quota/a?id=$", "POST /v1/take/quota/a?$", "POST /v1/take/quota?$", "POST /v1/reserve/quota?$&cost=1", "GET /v1/buckets/quota?$",
-		"POST /v1/topup/$/quota?tokens=1", "POST /v1/topup/quota?$", "POST /v1/take/quota/a?cost=$", "POST /v1/reserve/quota/a?cost=1&ttl=$",
+		"POST /v1/topup/$/quota?tokens=1", "POST /v1/topup/quota?$", "POST /v1/take/quota?$==", "POST /v1/take/quota/a?cost=$", "POST /v1/reserve/quota/a?cost=1&ttl=$",
 		"key,quota\na,5 until $", "key,quota\na,5 for $", "ip,plan\n$,pro"}
 	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for secret, requests := range map[string][]string{"hunter": asKey, "sk-example": misplaced, "0a1b2c3d4e5f6a7b8c9d": misplaced, "Live_QwErTyUiOpAsDfGh": misplaced} {

@@ -26,11 +26,7 @@ func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error)
 		if f.invalid != nil {
 			return unreadable(f.invalid, badQuery)
 		}
-		if err := args.Add(f.name, f.value); err != nil {
-			return err
-		}
-		args[len(args)-1].Bare = f.bare
-		return nil
+		return args.Add(f.name, f.value)
 	})
 	return args, err
 }

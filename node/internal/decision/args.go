@@ -23,7 +23,6 @@ type Args []Arg
 // Arg is one of Args.
 type Arg struct {
 	Name, Value string
-	Bare        bool // the name appears in a query without "="
 }
 
 const maxArgs = 256 // a group of 64 limits can have three keys and an amount for each
@@ -58,21 +57,16 @@ func (args *Args) Add(name, value string) error {
 
 // Only returns an error if an argument is not in names. kind is the word for an argument in the
 // error message, such as "parameter".
-func (args Args) Only(kind string, names []string) error { return args.only(kind, names, api.Redact) }
-
-func (args Args) only(kind string, names []string, show func(string) string) error {
+func (args Args) Only(kind string, names []string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			if a.Bare { // a name without "=" may really be a secret key, so keep it out of the error message
-				show = api.Redact
-			}
 			known := slices.Clone(names)
 			if kind == "parameter" && a.Name != IdempotencyArg { // it is read before the others, so names lacks it
 				known = append(known, IdempotencyArg)
 			}
 			accepted := cmp.Or(strings.Join(names, ", "), "none")
 			return errcode.With(api.CodeUnknownName,
-				api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")))
+				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")))
 		}
 	}
 	return nil
@@ -232,13 +226,6 @@ func (s *Service) explainUnknownArg(req *Request, args Args, err error) error {
 	limits := s.Limits(req)
 	if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
 		return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
-	}
-	keys := appendKeyNames(nil, limits)
-	if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-		// The request has no key, so the unknown argument may be a key that contains "=", such as
-		// a=b. The command line detects that case by an error message that begins with the
-		// whole name and a colon, so do not redact the name.
-		return args.only("parameter", s.ArgNames(req), strings.Clone)
 	}
 	return err
 }
