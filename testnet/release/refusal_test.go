@@ -50,6 +50,9 @@ func TestAStartingNodeWaitsForOneThatIsTooOld(t *testing.T) {
 		next.Binary, next.Hasty = process.Binary(t), true
 		next.Restart()
 		awaitText(next, "/readyz", message)
+		next.Eventually(patience, "declines calls, as of its next tick", func() bool {
+			return next.Post("/v1/take/credits/probe") == http.StatusServiceUnavailable
+		})
 		expect(t, next, "POST /v1/take/credits/ann", http.StatusServiceUnavailable)
 		next.Eventually(patience, "logs the message", func() bool { return strings.Contains(next.Logs(), message) })
 		for _, op := range []string{"put", "delete"} {
