@@ -1,7 +1,6 @@
 package crdt
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/openclaw/edge/crdt/wire"
@@ -13,9 +12,7 @@ const (
 	MaxBlocked  = 200                  // length of Customer.Blocked
 )
 
-// Customer records a customer's plan and whether the customer is blocked. It is replicated as one
-// last-writer-wins value. A customer with neither a plan nor a block is kept too, because otherwise
-// a node that has missed the change would bring the old plan back.
+// Customer is a customer's plan and block. Format 6 stored it as one last-writer-wins value.
 type Customer struct {
 	Name     string // a key name and its value, such as org=acme
 	Plan     string // "" if the customer has no plan
@@ -23,25 +20,6 @@ type Customer struct {
 	At       Stamp  // when this value was written
 	Replaces Stamp  // the At of the value that this one replaced; 0 if there was none
 }
-
-// Change returns a copy of c with a new plan and block reason, written at now. The result always
-// wins over c, even if c was written by a node whose clock was ahead.
-func (c Customer) Change(plan, blocked string, now Stamp) Customer {
-	c.Plan, c.Blocked = plan, blocked
-	c.Replaces = c.At
-	c.At = max(now, c.At+1)
-	return c
-}
-
-// Holds reports whether c wins over o, another value of the same customer. The later value wins.
-// Ties are broken by comparing the other fields, so that all nodes agree.
-func (c *Customer) Holds(o *Customer) bool {
-	return cmp.Or(cmp.Compare(c.At, o.At), strings.Compare(c.Plan, o.Plan), strings.Compare(c.Blocked, o.Blocked), cmp.Compare(c.Replaces, o.Replaces)) > 0
-}
-
-// Overrules reports whether c wins over o although c was written without knowledge of o. That
-// happens when a customer is changed concurrently, for example on both sides of a partition.
-func (c *Customer) Overrules(o *Customer) bool { return c.Holds(o) && c.Replaces < o.At }
 
 // A batch of customers, which is only read from stores:
 //

@@ -3,65 +3,13 @@ package crdt
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/openclaw/edge/crdt/wire"
-	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/values"
 )
-
-// Nodes whose clocks differ by minutes change one customer while their messages are lost and
-// reordered, and must converge. A change wins over every change that its node already knew,
-// whatever the clocks say.
-func TestTheLaterChangeOfACustomerHolds(t *testing.T) {
-	seeds.Run(t, 200, func(t *testing.T, seed uint64) {
-		r := rand.New(rand.NewPCG(seed, 1))
-		nodes, ahead := make([]Customer, 4), make([]Stamp, 4)
-		for i := range nodes {
-			nodes[i] = Customer{Name: "org=acme"}
-			ahead[i] = Stamp(r.IntN(5*60_000)) << StampBits
-		}
-		var air []Customer
-		for step := range 60 {
-			i := r.IntN(len(nodes))
-			if r.IntN(3) == 0 {
-				before := nodes[i]
-				nodes[i] = before.Change(fmt.Sprint("plan-", step%5), "", Stamp(step)<<StampBits+ahead[i])
-				if !nodes[i].Holds(&before) || nodes[i].Overrules(&before) {
-					t.Fatalf("%+v does not follow %+v", nodes[i], before)
-				}
-				air = append(air, nodes[i])
-			} else if len(air) > 0 {
-				if in := air[r.IntN(len(air))]; in.Holds(&nodes[i]) {
-					nodes[i] = in
-				}
-			}
-		}
-		for i := range nodes {
-			for _, in := range air {
-				if in.Holds(&nodes[i]) {
-					nodes[i] = in
-				}
-			}
-			if nodes[i] != nodes[0] {
-				t.Fatalf("%+v on one node, %+v on another", nodes[i], nodes[0])
-			}
-		}
-	})
-}
-
-// When a customer is changed on both sides of a partition, Overrules detects that one change was lost.
-func TestTwoChangesAtOnceAreNoticed(t *testing.T) {
-	before := Customer{Name: "org=acme"}.Change("free", "", 10)
-	one, other := before.Change("pro", "", 20), before.Change("free", "unpaid", 30)
-	if !other.Overrules(&one) || one.Overrules(&other) || other.Overrules(&before) {
-		t.Error("a change that its successor did not know was not noticed, or another one was")
-	}
-}
 
 // customerPacker builds batches of customers. The zero value is ready.
 type customerPacker struct{ batch wire.Packer[string, Writer] }

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
@@ -25,6 +26,11 @@ func toLegacy(a *Account) crdt.Customer {
 		c.Replaces = a.Plan.Replaces
 	}
 	return c
+}
+
+// compareLegacy orders two values of a customer as the releases that merged format 6 did.
+func compareLegacy(a, b crdt.Customer) int {
+	return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Plan, b.Plan), cmp.Compare(a.Blocked, b.Blocked), cmp.Compare(a.Replaces, b.Replaces))
 }
 
 // history returns the states of an account on three replicas with skewed clocks, as they write and
@@ -53,10 +59,11 @@ func history(r *rand.Rand) (states []Account) {
 		case 3:
 			in = replicas[r.IntN(2)]
 		case 4:
-			older = older.Change(value(), older.Blocked, now)
+			older.Plan = value()
+			older.Replaces, older.At = older.At, max(now, older.At+1)
 			in = FromLegacy(older)
 		case 5:
-			if c := toLegacy(a); c.Holds(&older) {
+			if c := toLegacy(a); compareLegacy(c, older) > 0 {
 				older = c
 			}
 			in = FromLegacy(older)
