@@ -62,6 +62,9 @@ func (s *sharedStores) fill(nodes []*process.Node) {
 		s.kv.Fault(kv.Fault{Op: "put", Kind: kv.Failure})
 		snapshotAll(nodes)
 		s.kv.Heal()
+		for _, n := range nodes {
+			n.Eventually(2*patience, "catches up with KV", func() bool { return n.Metric(`openclaw_store_pending_segments{store="redis"}`) == 0 })
+		}
 	}
 	snapshotAll(nodes)
 }
