@@ -82,7 +82,7 @@ var layers = map[string][]string{
 	"node/internal/support/bitset":      {},
 	"node/internal/diagnostics/dropped": {},
 	"node/internal/durable":             {"crdt/...", "gossip", "node/api", "node/internal/diagnostics/dropped", "node/internal/durable/numbered", "node/refill", "node/replica", "persist/datafile"},
-	"node/internal/storage":             {"node/internal/lifecycle", "node/internal/delta", "crdt/...", "gossip/...", "persist/...", "node/config", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/store", "node/internal/store/history", "node/internal/strict/...", "node/internal/support/private", "node/limit", "node/limiter", "node/rating", "node/refill", "node/replica", "node/reserve"},
+	"node/internal/storage":             {"node/internal/lifecycle", "node/internal/delta", "crdt/...", "gossip/...", "persist/...", "node/config", "node/plan", "node/internal/account", "node/internal/diagnostics/dropped", "node/internal/durable", "node/internal/peerapi", "node/internal/store", "node/internal/store/history", "node/internal/strict/...", "node/internal/support/private", "node/limit", "node/limiter", "node/rating", "node/refill", "node/replica", "node/reserve"},
 	"node/internal/store/counter":       {"crdt"},
 	"node/internal/store/history":       {"node/internal/store/counter", "crdt", "node/internal/settings/datachange", "persist/datafile"},
 	"node/internal/durable/backup":      {"crdt"},
