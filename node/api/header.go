@@ -20,7 +20,7 @@ const (
 	HeaderRateLimit       = "RateLimit"
 	HeaderRetryAfter      = "Retry-After"
 	HeaderReason          = "X-RateLimit-Reason"    // of a denial, see Reason
-	HeaderBlocked         = "X-RateLimit-Blocked"   // the operator's note on a block; only proxies get it
+	HeaderBlocked         = "X-RateLimit-Blocked"   // "true" for a blocked customer; only proxies get it
 	HeaderWarning         = "X-RateLimit-Warning"   // limits that are past a warn_at threshold: daily, monthly
 	HeaderWarnedAt        = "X-RateLimit-Warned-At" // the highest threshold that each has passed: daily=95%, monthly=80%
 	HeaderLegacyLimit     = "X-RateLimit-Limit"

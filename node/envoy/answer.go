@@ -75,7 +75,7 @@ func (p *part) reported() *limiter.Ask {
 // headers returns the fields for Envoy to put on the response to its client.
 func (e *Service) headers(all *decision.Result) []*corev3.HeaderValue {
 	var room [headers.MaxFields]headers.Field
-	fields := headers.Append(room[:0], all, headers.Options{Legacy: e.LegacyHeaders, UnixReset: e.UnixReset, Limiter: e.Limiter, BlockNote: true})
+	fields := headers.Append(room[:0], all, headers.Options{Legacy: e.LegacyHeaders, UnixReset: e.UnixReset, Limiter: e.Limiter, Blocked: true})
 	values, out := make([]corev3.HeaderValue, len(fields)), make([]*corev3.HeaderValue, len(fields))
 	for i, f := range fields {
 		values[i].Key, values[i].Value, out[i] = f.Name, strings.ToValidUTF8(f.Value, "?"), &values[i] // or protobuf would fail the call

@@ -49,7 +49,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 		s.noteUntrusted(r, c.res.Asks())
 	}
 	opts := s.headerOptions()
-	opts.BlockNote = true
+	opts.Blocked = true
 	opts.OnlyDenied = onlyDenied(r.URL.RawQuery)
 	return writeHead(w, &c.res, opts, noStoreField), nil
 }

@@ -61,7 +61,7 @@ plans:
 		}
 	}
 	n.Call(t, "PUT", "/-/plans/org=acme", "blocked=unpaid")
-	if a := n.Call(t, "GET", "/v1/check/money", "", "X-Org", "acme"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || a.Header.Get("X-RateLimit-Blocked") != "unpaid" {
+	if a := n.Call(t, "GET", "/v1/check/money", "", "X-Org", "acme"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || a.Header.Get("X-RateLimit-Blocked") != "true" {
 		t.Errorf("a proxy that asks for a blocked customer gets %d, Retry-After %q", a.StatusCode, a.Header.Get("Retry-After"))
 	}
 }

@@ -788,7 +788,7 @@ paths:
           "200": {description: The request is allowed., headers: *headers}
           "429":
             description: The request is denied.
-            headers: {<<: *deniedHeaders, X-RateLimit-Blocked: {description: The operator's reason for a block., schema: *string}}
+            headers: {<<: *deniedHeaders, X-RateLimit-Blocked: {description: "The value is true if the customer is blocked.", schema: *string}}
           default: *error
       operationId: check
     post: {<<: *checkOp, operationId: checkPost}

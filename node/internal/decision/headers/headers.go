@@ -21,7 +21,7 @@ import (
 // Options selects the optional fields.
 type Options struct {
 	Legacy     bool // X-RateLimit-Limit, -Remaining and -Reset
-	BlockNote  bool // X-RateLimit-Blocked; for proxies, which respond to every denial with 429
+	Blocked    bool // X-RateLimit-Blocked; for proxies, which respond to every denial with 429
 	OnlyDenied bool // no fields for an allowed request
 
 	UnixReset bool // X-RateLimit-Reset is a Unix time, by the clock of Limiter
@@ -123,8 +123,8 @@ func encode(res *decision.Result, opts Options) *list {
 	if res.Reason != "" {
 		l.add(api.HeaderReason, string(res.Reason))
 	}
-	if res.Reason == api.ReasonBlocked && opts.BlockNote {
-		l.add(api.HeaderBlocked, res.BlockNote)
+	if res.Reason == api.ReasonBlocked && opts.Blocked {
+		l.add(api.HeaderBlocked, "true") // never the operator's note, because proxies pass it on to the visitor
 	}
 	return l
 }

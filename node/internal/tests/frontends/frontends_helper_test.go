@@ -125,12 +125,12 @@ func (f *frontEnds) post(op string, k sameTake) outcome {
 
 func (f *frontEnds) check(k sameTake) outcome {
 	a := f.Call(f.t, "GET", "/v1/check/"+k.limit+"?"+k.params().Encode(), "", "X-Org", k.key, "X-Forwarded-For", k.key)
-	f.wantBlockNote(a.Header)
+	f.wantBlockedHeader(a.Header)
 	return f.decode(a.StatusCode, a.Header, nil)
 }
 
-func (f *frontEnds) wantBlockNote(h http.Header) {
-	if (h.Get(api.HeaderBlocked) == "unpaid") != (h.Get(api.HeaderReason) == "blocked") {
+func (f *frontEnds) wantBlockedHeader(h http.Header) {
+	if (h.Get(api.HeaderBlocked) == "true") != (h.Get(api.HeaderReason) == "blocked") {
 		f.t.Errorf("a proxy gets %v", h)
 	}
 }
@@ -200,7 +200,7 @@ func (f *frontEnds) askEnvoy(k sameTake) outcome {
 	if r.OverallCode != ratelimitv3.RateLimitResponse_OK {
 		status = 429
 	}
-	f.wantBlockNote(h)
+	f.wantBlockedHeader(h)
 	return f.decode(status, h, nil)
 }
 

@@ -133,7 +133,7 @@ func (w *world) httpCheck(c call) response {
 // fromProxyHeaders decodes the answer of /v1/check or Envoy.
 func (w *world) fromProxyHeaders(allowed bool, h http.Header) response {
 	got := w.fromHeaders(allowed, h)
-	if text := header(h, "X-RateLimit-Blocked"); text != when(got.outcome == model.Blocked, blockReason) {
+	if text := header(h, "X-RateLimit-Blocked"); text != when(got.outcome == model.Blocked, "true") {
 		w.failf("X-RateLimit-Blocked is %q for the outcome %v", text, got.outcome)
 	}
 	return got
