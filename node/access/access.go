@@ -45,6 +45,12 @@ func (g *Gate) Accepts(who Who, authorization string) bool {
 	return who <= g.Free || who < Operator && g.clients.has(token) || g.operators.has(token) || who == Reads && g.readers.has(token)
 }
 
+// IsAPIToken reports whether an Authorization header has the API token. It costs nothing on a node
+// without one.
+func (g *Gate) IsAPIToken(authorization string) bool {
+	return g.clients != nil && authorization != "" && g.clients.has(bearer(authorization))
+}
+
 // admit returns nil, or the refusal. here: the node listens on loopback only, and was asked by a
 // name of it. Who calls does not matter: behind a proxy on this machine, every client comes from
 // loopback.

@@ -110,7 +110,7 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 // is for use within this module; other programs use Spec. If a repeated cookie gives r several
 // keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
-	trusts := func(a netip.Addr) bool { return r.merged.Contains(a) || trusted.Trust(a) }
+	trusts := func(a netip.Addr) bool { return r.isKnownProxy(a) || trusted.Trust(a) }
 	return r.extract(spec, trusts, room, buf)
 }
 

@@ -19,6 +19,7 @@ type Request struct {
 	forwarded bool
 	withToken bool // Authorization is the proxy's own
 	form      description
+	proxy     netip.Addr // the peer, if it has proven to be a proxy
 	client    netip.Addr // the client's address according to the application; if zero, it is derived from the peer
 
 	// State for evaluating conditions and claims. Subject initializes it.
@@ -34,10 +35,13 @@ type Request struct {
 func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
 
 // ForwardedWithToken is like Forwarded, for a check whose Authorization header holds the API token.
-// The client's JWT is then in X-Client-Authorization.
+// The client's own Authorization is then in X-Client-Authorization.
 func ForwardedWithToken(r *http.Request) Request {
 	return Request{http: r, forwarded: true, withToken: true}
 }
+
+// TrustPeer makes the sender of a check a trusted proxy, whose X-Forwarded-For names the client.
+func (r *Request) TrustPeer() { r.proxy, _ = r.peer() }
 
 // Direct returns a request that this process is serving.
 func Direct(r *http.Request) Request { return DirectBehind(r, nil) }
@@ -151,6 +155,9 @@ func (r *Request) Target() string {
 // Header returns the values of a header, given its canonical name. known is false if a description
 // does not mention it.
 func (r *Request) Header(name string) (values []string, known bool) {
+	if r.withToken && name == "Authorization" {
+		name = forwarded.ClientAuthorization
+	}
 	if r.http != nil {
 		return r.http.Header[name], true
 	}

@@ -93,8 +93,6 @@ func (r *Request) token() jwt.Token {
 	switch {
 	case !ok:
 		r.verified.Result = jwt.Absent
-	case carrier.Header == "Authorization" && r.withToken:
-		values, ok = r.Header(forwarded.ClientAuthorization)
 	case carrier.Header == forwarded.ClientAuthorization && !r.withToken:
 		// Nothing has displaced Authorization, so a client could have written the copy. It must not
 		// hide a valid token.
@@ -123,7 +121,11 @@ func (r *Request) clientAddress() netip.Addr {
 	return address
 }
 
-func (r *Request) trusts(a netip.Addr) bool { return r.merged.Contains(a) || r.trusted.Trust(a) }
+func (r *Request) trusts(a netip.Addr) bool { return r.isKnownProxy(a) || r.trusted.Trust(a) }
+
+func (r *Request) isKnownProxy(a netip.Addr) bool {
+	return r.merged.Contains(a) || r.proxy.IsValid() && a == r.proxy
+}
 
 // claim returns the value of a claim for a key.
 func (r *Request) claim(name string) (string, error) {

@@ -19,7 +19,7 @@ type fileSchema struct {
 
 	Level at[uint64] `yaml:"compatibility_level" default:"1" range:"1..2" apply:"reload" doc:"With '2', the node rejects [operations and settings that are usually mistakes](../operations/compatibility-level.md). It is not replicated, so set it on all nodes."`
 
-	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..4000" apply:"restart" doc:"IP addresses, CIDR ranges and [lists](#networks) of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
+	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..4000" apply:"restart" doc:"IP addresses, CIDR ranges and [lists](#networks) of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host and does not send the API token, or all of its clients share one bucket."`
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
 	LegacyReset    at[string]   `yaml:"legacy_reset" default:"seconds" enum:"seconds,unix" apply:"restart" doc:"Whether 'X-RateLimit-Reset' has the seconds until the reset, or its Unix time. 'unix' requires 'legacy_headers'."`
 	LogDenials     at[bool]     `yaml:"log_denials" default:"false" apply:"reload" doc:"Write [who is denied](formats.md#write-denials-to-the-log) to the log: one line for each limit, key and reason, at most every 10 s."`

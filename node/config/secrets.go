@@ -6,10 +6,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
-
-	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // Secret is a string that is hidden in logs and errors.
@@ -114,10 +111,5 @@ func (r *reader) api(f *fileSchema, c *Config) {
 	if c.JWT != nil && c.JWT.VerifiedByGateway && c.JWT.carrier() == "authorization" {
 		r.warn(a.RequireToken.pos, "api.require_token: checks read the client's JWT from X-Client-Authorization, which your gateway does not verify; "+
 			"make the proxy overwrite that header, as the #token lines of the shipped files do, and then set jwt.header: X-Client-Authorization")
-	}
-	for i := range c.Limits {
-		if slices.ContainsFunc(keyParts(&c.Limits[i]), func(p key.Part) bool { return p.Source == key.Header && p.Field == "Authorization" }) {
-			r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so all clients would share one bucket of limit %s; key that limit by another header", c.Limits[i].Name)
-		}
 	}
 }

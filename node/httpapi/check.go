@@ -35,7 +35,8 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	c := calls.Get().(*call)
 	defer calls.Put(c)
 	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero}
-	c.source.Bind(&c.req, s.checked(r), s.trust(), true)
+	checked, hasToken := s.checked(r)
+	c.source.Bind(&c.req, checked, s.trust(), true)
 	if r.URL.RawQuery != "" {
 		if err := s.parseCheck(r, &c.req); err != nil {
 			return 0, err
@@ -45,7 +46,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 		return 0, err
 	}
 	s.detectProxy(c)
-	if !c.res.Allowed {
+	if !c.res.Allowed && !hasToken {
 		s.noteUntrusted(r, c.res.Asks())
 	}
 	opts := s.headerOptions()
@@ -57,14 +58,26 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 // proxyAuthorization may hold the API token of a check instead of Authorization. It is for Traefik, which cannot copy its client's header.
 const proxyAuthorization = "X-Ratelimit-Authorization"
 
-// checked returns the request that a check is about. A copy of Authorization counts only beside a valid API token, because a client can send one too.
-// It counts without api.require_token as well, so that proxies can start to send the token before the nodes require it.
-func (s *API) checked(r *http.Request) caller.Request {
-	mayHaveToken := s.Gate.Free < access.Open || r.Header[forwarded.ClientAuthorization] != nil
-	if mayHaveToken && s.Gate.Credential(r.Header.Get("Authorization")) != "none" {
-		return caller.ForwardedWithToken(r)
+// checked returns the request that a check is about, and whether the check has the API token. Its
+// sender is then a trusted proxy, because it could take from any key anyway.
+//
+// A copy of Authorization counts only beside a valid token, because a client can send one too. The
+// token counts without api.require_token as well, so that proxies can start to send it before the
+// nodes require it.
+func (s *API) checked(r *http.Request) (checked caller.Request, hasToken bool) {
+	authorization := r.Header.Get("Authorization")
+	hasToken = s.Gate.IsAPIToken(authorization)
+	mayHaveOtherToken := s.Gate.Free < access.Open || r.Header[forwarded.ClientAuthorization] != nil
+	if hasToken || mayHaveOtherToken && s.Gate.Credential(authorization) != "none" {
+		checked = caller.ForwardedWithToken(r)
+	} else {
+		checked = caller.Forwarded(r)
 	}
-	return caller.Forwarded(r)
+	hasToken = hasToken || s.Gate.IsAPIToken(r.Header.Get(proxyAuthorization))
+	if hasToken {
+		checked.TrustPeer()
+	}
+	return checked, hasToken
 }
 
 // onlyDenied reports whether the query has headers=denied, with which a proxy says that it discards the headers of an allowed check.

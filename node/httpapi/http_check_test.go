@@ -294,3 +294,32 @@ func TestCheckOmitsHeadersOnlyIfAskedAndAllowed(t *testing.T) {
 		}
 	}
 }
+
+// The proxy at 10.0.0.1 is not in trusted_proxies.
+func TestACheckWithTheAPITokenCountsTheProxysClient(t *testing.T) {
+	const token = "Bearer the-token-of-the-proxies"
+	t.Setenv("TEST_API_TOKEN", strings.TrimPrefix(token, "Bearer "))
+	const hops, client = "198.51.100.1, 203.0.113.1", "Bearer sk-1"
+	for _, c := range []struct {
+		name        string
+		headers     []string
+		address     string
+		credentials string
+	}{
+		{"nginx", []string{"Authorization", token, "X-Client-Authorization", client}, "203.0.113.1", "sk-1"},
+		{"Traefik", []string{"X-RateLimit-Authorization", token, "Authorization", client}, "203.0.113.1", "sk-1"},
+		{"a client with a copy", []string{"Authorization", "Bearer sk-2", "X-Client-Authorization", client}, "10.0.0.1", "sk-2"},
+		{"a wrong token", []string{"X-RateLimit-Authorization", token + "s", "Authorization", client}, "10.0.0.1", "sk-1"},
+	} {
+		s := checkServer(t, func(c *config.Config) { c.TrustedProxies, c.APITokenEnv = nil, "TEST_API_TOKEN" })
+		for limit, key := range map[string]string{"ip": c.address, "api": hashed(c.credentials)} {
+			w := askCheck(s, "/v1/check/"+limit, append(c.headers, "X-Forwarded-For", hops)...)
+			if w.Code != 200 || takenFrom(t, s, limit, key) != 1 {
+				t.Errorf("%s: the check of %s returns %d, and has not counted for %s", c.name, limit, w.Code, key)
+			}
+		}
+		if w := askCheck(s, "/v1/check/api", "Authorization", token); w.Code != 400 {
+			t.Errorf("a client without credentials gets %d", w.Code)
+		}
+	}
+}

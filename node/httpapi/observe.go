@@ -79,7 +79,8 @@ func (s *API) identify(c *call, args decision.Args) error {
 		c.req.Middleware = true
 		c.source.Bind(&c.req, c.described, s.trust(), s.readsOwnKeys(c))
 	case c.req.Key == "" && len(args) == 0:
-		c.source.Bind(&c.req, s.checked(c.request), s.trust(), true)
+		checked, _ := s.checked(c.request)
+		c.source.Bind(&c.req, checked, s.trust(), true)
 	}
 	return s.decisions.Parse(&c.req, args)
 }

@@ -778,8 +778,8 @@ paths:
         description: |-
           The keys and the attributes for conditions come from the request's address and headers. A decision has no body.
 
-          The API token may be in `X-RateLimit-Authorization` instead of `Authorization`. If `Authorization` has it, the client's JWT is read from
-          `X-Client-Authorization`, which the proxy must overwrite.
+          The API token may be in `X-RateLimit-Authorization` instead of `Authorization`. The sender of a check with that token is a trusted proxy.
+          If `Authorization` has it, keys, conditions and JWTs read the client's own from `X-Client-Authorization`, which the proxy must overwrite.
         tags: [decisions]
         security: *open
         parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string},
