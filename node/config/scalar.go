@@ -108,7 +108,8 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	case *time.Duration:
 		*v, err = parseDuration(text, a.tag)
 	case *crdt.Rate:
-		if *v, err = ratetext.Parse(text); err != nil || !quoted && !number {
+		*v, err = ratetext.Parse(text)
+		if !errors.Is(err, ratetext.ErrAmbiguous) && (err != nil || !quoted && !number) {
 			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per unit or duration, such as `600/m` or `5/15m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
 	case *status:

@@ -124,6 +124,8 @@ const unitMillis = {
 };
 function parseRate(text) {
     const [, tokens, period = "s"] = rateText.exec(text.trim()) ?? [];
+    if (period === "ms")
+        return NaN;
     const isDuration = period.replace(durationTerm, "") === "";
     const millis = isDuration
         ? [...period.matchAll(durationTerm)].reduce((sum, [, n, unit]) => sum + Number(n) * unitMillis[unit], 0)

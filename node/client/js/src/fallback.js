@@ -162,6 +162,7 @@ const unitMillis = {
 /** Returns tokens per second. The result is not finite if the text is invalid. @param {string} text */
 function parseRate(text) {
   const [, tokens, period = "s"] = rateText.exec(text.trim()) ?? [];
+  if (period === "ms") return NaN; // it could mean minutes
   const isDuration = period.replace(durationTerm, "") === "";
   const millis = isDuration
     ? [...period.matchAll(durationTerm)].reduce((sum, [, n, unit]) => sum + Number(n) * unitMillis[unit], 0)

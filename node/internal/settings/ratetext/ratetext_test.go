@@ -1,6 +1,20 @@
 package ratetext
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestMillisecondsAreNotTakenForMinutes(t *testing.T) {
+	for _, text := range []string{"10/ms", "10r/ms", "10 / ms", "10 per ms"} {
+		if got, err := Parse(text); err == nil || !strings.Contains(err.Error(), "write 10/m for minutes, or 10/1ms for") {
+			t.Errorf("%q: got %s and %v", text, got, err)
+		}
+	}
+	if got, err := Parse("10/1ms"); err != nil || got.PerSecond() != 10_000 {
+		t.Errorf("10/1ms: got %s and %v", got, err)
+	}
+}
 
 func TestExponentNotationIsReadExactly(t *testing.T) {
 	for text, want := range map[string]string{

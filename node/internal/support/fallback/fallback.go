@@ -131,7 +131,7 @@ var (
 // whose imports would add a module to the client.
 func parseRate(text string) float64 {
 	parts := rateText.FindStringSubmatch(strings.TrimSpace(text))
-	if parts == nil {
+	if parts == nil || parts[2] == "ms" { // it could mean minutes
 		return 0
 	}
 	bareUnit := cmp.Or(strings.TrimSuffix(parts[2], "s"), "s")

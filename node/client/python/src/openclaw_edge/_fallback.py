@@ -111,6 +111,8 @@ def _parse_rate(text: str) -> float:
     if not match:
         return 0
     tokens, period = match.groups("s")
+    if period == "ms":  # it could mean minutes
+        return 0
     is_duration = DURATION_TERM.sub("", period) == ""
     terms = DURATION_TERM.findall(period) if is_duration else [("1", period.removesuffix("s") or "s")]
     millis = sum(float(n) * UNIT_MILLIS.get(unit, math.nan) for n, unit in terms)
