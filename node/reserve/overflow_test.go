@@ -10,13 +10,6 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// fill uses up the buckets of the limit, so that further keys get an overflow bucket.
-func fill(n *node) {
-	for i := range 10 {
-		n.Take("bench", fmt.Sprint("key-", i), 5)
-	}
-}
-
 func wantOverflowUsed(t *testing.T, n *node, key string, want crdt.Milli) {
 	t.Helper()
 	if used := n.LookAt(n.Find("bench"), limit.OverflowKey(key)).Used; used != want*crdt.Token {

@@ -139,7 +139,8 @@ func TestRetiredValuesAreDeletedWithoutLoss(t *testing.T) {
 				if w.random.IntN(3) == 0 {
 					w.plant()
 				}
-				if n := w.nodes[w.random.IntN(len(w.nodes))]; w.random.IntN(6) == 0 {
+				n := w.nodes[w.random.IntN(len(w.nodes))]
+				if w.random.IntN(6) == 0 {
 					n.disk.setFault(w.weather(n.disk))
 				}
 				w.step()
