@@ -641,7 +641,7 @@ components:
             type: object
             properties:
               node: *string
-              reason: {type: string, description: "no_response, older_release or stopped."}
+              reason: {type: string, description: "no_response or stopped."}
     TopKey:
       type: object
       properties:

@@ -32,9 +32,8 @@ type Missing struct {
 
 // The values of Missing.Reason.
 const (
-	noResponse   = "no_response"
-	olderRelease = "older_release"
-	stopped      = "stopped"
+	noResponse = "no_response"
+	stopped    = "stopped"
 )
 
 // newReport merges responses, of which the first is this node's.
@@ -48,7 +47,7 @@ func newReport(all []response) Report {
 			continue
 		}
 		r.Missing = append(r.Missing, Missing{one.member.Node, one.failure})
-		if !one.member.NonVoter || one.failure == olderRelease { // members that never vote may come and go
+		if !one.member.NonVoter { // members that never vote may come and go
 			r.Verdict = "incomplete"
 		}
 	}

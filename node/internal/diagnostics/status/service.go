@@ -79,9 +79,6 @@ func (s *Service) ask(ctx context.Context, m gossip.Member) response {
 	if s.Stopped(m.Node) {
 		return response{member: m, failure: stopped}
 	}
-	if m.IsTooOld {
-		return response{member: m, failure: olderRelease}
-	}
 	r := response{member: m}
 	if body, err := s.Call(ctx, m, peerapi.MethodFindings, nil); err != nil || json.Unmarshal(body, &r) != nil {
 		r.failure = noResponse

@@ -19,7 +19,7 @@ func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
 		s := &Service{
 			Node: "self", Findings: func() []api.Finding { return nil }, Stopped: func(node string) bool { return node == "off" },
 			Members: func() []gossip.Member {
-				return []gossip.Member{{Node: "hung"}, {Node: "off"}, {Node: "old", IsTooOld: true}, {Node: "self"}}
+				return []gossip.Member{{Node: "hung"}, {Node: "off"}, {Node: "self"}}
 			},
 			Call: func(ctx context.Context, _ gossip.Member, _ gossip.Method, _ []byte) ([]byte, error) {
 				calls.Add(1)
@@ -34,7 +34,7 @@ func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
 		}
 		viewers.Wait()
 		r := s.Report()
-		if r.Verdict != "incomplete" || !slices.Equal(r.Missing, []Missing{{"hung", noResponse}, {"off", stopped}, {"old", olderRelease}}) {
+		if r.Verdict != "incomplete" || !slices.Equal(r.Missing, []Missing{{"hung", noResponse}, {"off", stopped}}) {
 			t.Errorf("got %+v", r)
 		}
 		if calls.Load() != 1 || time.Since(began) != askWithin {
