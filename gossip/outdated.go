@@ -44,25 +44,30 @@ func (r *runner) outdated() (nodes []Outdated) {
 	return slices.CompactFunc(nodes, func(a, b Outdated) bool { return a.Node == b.Node })
 }
 
-// noteOutdated sets the fields of v that concern nodes which are too old. A node waits for their
-// upgrade if it has not joined yet. So does a founder that is still alone, and has met another
-// cluster, as does a seed that has lost its disk.
+// noteOutdated sets the fields of v that concern nodes which are too old.
 func (r *runner) noteOutdated(v *View) {
 	v.TooOld = r.outdated()
-	if len(v.TooOld) == 0 {
+	if !v.LacksCluster {
 		return
 	}
-	hasPeer := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Node != v.Self && !m.ProvenAt.IsZero() })
-	if v.Phase == Joining || v.MetCluster && !hasPeer {
+	if len(v.TooOld) > 0 {
 		problem, action := DescribeOutdated(v.TooOld)
-		v.AwaitsUpgrade, v.IsHeldBack = true, true
 		v.PhaseNote = problem + "; " + action
+		v.AwaitsUpgrade, v.IsHeldBack = true, true
+		return
+	}
+	// A founder has given itself a vote, so it would serve alone while its cluster is stopped.
+	i := slices.IndexFunc(v.Members, func(m Member) bool { return m.IsTooOld })
+	if v.Founded && i >= 0 {
+		v.PhaseNote = fmt.Sprintf("%s has stopped, and has the data of this node's cluster; start it with %s or later", v.Members[i].Node, minRelease)
+		v.AwaitsUpgrade, v.IsHeldBack = true, true
 	}
 }
 
-// awaitUpgrade returns once no node is running that is too old, and reports whether there was one.
+// awaitUpgrade keeps a node that lacks a cluster from joining while one is running that is too
+// old. It reports whether it has waited.
 func (j *joiner) awaitUpgrade(ctx context.Context) (waited bool) {
-	for len(j.outdated()) > 0 && ctx.Err() == nil {
+	for len(j.outdated()) > 0 && j.view().LacksCluster && ctx.Err() == nil {
 		waited = true
 		j.logOutdated()
 		sleep(ctx, joinRetry)

@@ -1,6 +1,7 @@
 package gossip_test
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -85,14 +86,38 @@ func TestASeedWithoutItsDiskWaitsForAnUpgrade(t *testing.T) {
 			c.t.Errorf("the seed takes itself for the cluster: %q", why)
 		}
 		c.stop(old)
+		time.Sleep(time.Minute)
+		if v := seed.View(); !v.AwaitsUpgrade || !strings.HasPrefix(v.PhaseNote, "b has stopped") {
+			c.t.Errorf("the seed does not wait while its cluster is stopped: %q", v.PhaseNote)
+		}
 		c.startNew(1)
 		c.whole(2)
+		c.until(5*time.Second, "the seed no longer waits", func() bool { return !seed.View().AwaitsUpgrade })
+	})
+}
+
+func TestAMemberRestartsBesideAnOldNode(t *testing.T) {
+	dir := t.TempDir()
+	withCluster(t, 1, func(c *cluster) {
+		c.change = withRosterIn(dir)
+		c.startNew(0)
+		b := c.startNew(1)
+		c.whole(2)
+		c.startOld(2)
+		time.Sleep(10 * time.Second)
+		c.stop(b)
+		b = c.startNew(1)
+		c.until(5*time.Second, "b is a member again", func() bool { return b.View().Phase == gossip.Synced })
+		time.Sleep(10 * time.Second)
+		if v := b.View(); len(v.Known) != 2 || len(v.TooOld) != 1 || v.AwaitsUpgrade {
+			c.t.Errorf("%+v", v)
+		}
 	})
 }
 
 // Nodes start with either release, with or without their disks, and stop or crash. No change passes
-// between the releases, and a new node that starts beside a running old one does not join. When all
-// have the new release, they are one cluster.
+// between the releases, and a new node that starts beside a running old one does not join, unless it
+// has been a member with the new release. When all have the new release, they are one cluster.
 func TestNothingPassesBetweenOldAndNewNodes(t *testing.T) {
 	seeds.Run(t, 8, func(t *testing.T, seed uint64) {
 		dir := t.TempDir()
@@ -126,10 +151,11 @@ func TestNothingPassesBetweenOldAndNewNodes(t *testing.T) {
 
 type releaseHistory struct {
 	*cluster
-	random   *rand.Rand
-	slots    [3]*node
-	mustWait map[*node]*node // for a new node, an old one that was running when it started
-	keys     uint32
+	random       *rand.Rand
+	slots        [3]*node
+	mustWait     map[*node]*node // for a new node, an old one that was running when it started
+	wasNewMember [3]bool         // the slot's roster file was last written by a new node
+	keys         uint32
 }
 
 // The values of items, by the release that has set them.
@@ -150,17 +176,25 @@ func (h *releaseHistory) step() {
 	case n == nil:
 		old := slices.IndexFunc(h.nodes, (*node).isOld)
 		h.slots[i] = h.startNew(i)
-		if old >= 0 {
+		if old >= 0 && !h.wasNewMember[i] {
 			h.mustWait[h.slots[i]] = h.nodes[old]
 		}
 	default:
+		hasSaved := n.View().Phase != gossip.Joining
 		if h.random.IntN(2) == 0 {
 			h.crash(n)
 		} else {
 			h.stop(n)
 		}
+		if hasSaved {
+			h.wasNewMember[i] = !n.isOld()
+		}
+		if hasSaved && n.isOld() {
+			h.dropVersion(n.rosterFile)
+		}
 		if h.random.IntN(3) == 0 {
 			os.Remove(n.rosterFile)
+			h.wasNewMember[i] = false
 		}
 		h.slots[i] = nil
 	}
@@ -169,6 +203,17 @@ func (h *releaseHistory) step() {
 		n.set(h.keys, n.ownValue())
 	}
 	time.Sleep(100*time.Millisecond + time.Duration(h.random.ExpFloat64()*float64(4*time.Second)))
+}
+
+// dropVersion makes a roster file look as an old release writes it.
+func (h *releaseHistory) dropVersion(file string) {
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file, bytes.Replace(text, []byte(`"version"`), []byte(`"unknown"`), 1), 0o600)
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
 }
 
 func (h *releaseHistory) check() {

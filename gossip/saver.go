@@ -47,6 +47,9 @@ func (r *runner) keepFiles(stopping <-chan struct{}) {
 		r.mu.Lock()
 		if r.unsaved {
 			roster, r.unsaved = &savedRoster{entries: r.roster, rejoins: r.rejoins}, false
+			if !r.lacksCluster {
+				roster.version = Version
+			}
 			for _, e := range r.roster {
 				if e.Writer == cfg.Writer || slices.Contains(r.earlierRuns, e.Writer) {
 					roster.runs = append(roster.runs, e.Writer)

@@ -156,7 +156,7 @@ func (n *Node) Forget(now time.Time, node string) error {
 // restore its vote.
 //
 // This is also the only way by which a node that is too old could become a member, so its entry is
-// left out. A node that has not joined yet keeps it, because it has found its cluster.
+// left out. A node that lacks a cluster keeps it, because that node may be its cluster.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
 	r := reader{b: b}
@@ -168,8 +168,10 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	if n.phase != Joining {
 		listsThisRun := slices.ContainsFunc(es, func(e Entry) bool { return e.Writer == n.cfg.Writer })
 		n.metCluster = n.metCluster || n.founded && !listsThisRun
-		es = slices.DeleteFunc(es, func(e Entry) bool { return n.isTooOld(e.Node, e.Writer) })
 		n.undoMutualForget(es)
+	}
+	if !n.lacksCluster() {
+		es = slices.DeleteFunc(es, func(e Entry) bool { return n.isTooOld(e.Node, e.Writer) })
 	}
 	if n.phase != Joining && !n.evictsUs(es) {
 		for i, e := range es {

@@ -35,7 +35,8 @@ type Config struct {
 	Stores func() (all, unread Stores)
 
 	// Package gossip sets the following fields once it is listening.
-	Addr string // IP:port at which peers reach this node
+	Returns bool   // the saved roster is that of a member of at least MinVersion
+	Addr    string // IP:port at which peers reach this node
 	// Announced returns the Version that a run of a node has announced, and whether that is known.
 	Announced func(node string, writer uint64) (version int, known bool)
 }
@@ -59,7 +60,7 @@ type Node struct {
 	wasListed   bool   // the saved roster listed this node as Joined or Left
 	rejoins     int    // see View.Rejoins
 	founded     bool
-	metCluster  bool      // see View.MetCluster
+	metCluster  bool      // this node has founded a cluster, and has since received the roster of another one
 	resumes     uint64    // see View.Resumes
 	contacted   bool      // frames arrived while the roster was empty
 	removalSent time.Time // see sendRemoval

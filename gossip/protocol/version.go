@@ -1,5 +1,7 @@
 package protocol
 
+import "slices"
+
 // Version is the gossip protocol version that this node announces to its peers. During an upgrade,
 // it works together with nodes of MinVersion:
 //
@@ -18,6 +20,14 @@ const MinVersion = 14
 func (n *Node) isTooOld(node string, writer uint64) bool {
 	version, known := n.cfg.Announced(node, writer)
 	return known && version < MinVersion
+}
+
+// lacksCluster implements View.LacksCluster.
+func (n *Node) lacksCluster() bool {
+	if n.phase == Joining {
+		return !n.cfg.Returns
+	}
+	return n.metCluster && !slices.ContainsFunc(n.peers, func(p *peer) bool { return !p.provenAt.IsZero() })
 }
 
 // commonVersion returns the highest Version that both this node and p support.

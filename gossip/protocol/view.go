@@ -28,13 +28,17 @@ type View struct {
 	PhaseNote string // why the phase is what it is, for humans
 
 	IsHeldBack bool // package gossip keeps the node from joining, and PhaseNote has the cause
-	MetCluster bool // this node has founded a cluster, and has since received the roster of another one
 	AwaitsSync bool // a full sync is due or under way, which it can be in the phase Synced too
 	Load       Load
 
+	// LacksCluster means that any node that this one meets may be its cluster: it is joining, and was
+	// no member of at least MinVersion before; or it has founded a cluster, has since met another
+	// one, and reaches no member yet.
+	LacksCluster bool
+
 	// Package gossip sets the following fields.
 	TooOld        []Outdated // the running nodes that are turned away, sorted by name; they need not be members
-	AwaitsUpgrade bool       // they may be this node's cluster, so it must not serve until they are upgraded or stopped
+	AwaitsUpgrade bool       // such nodes may be this node's cluster, so it must not serve
 }
 
 // Outdated is a running node that has announced less than MinVersion.
@@ -63,7 +67,7 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		MetCluster: n.metCluster, AwaitsSync: n.sync.needed, Load: n.load.Load,
+		LacksCluster: n.lacksCluster(), AwaitsSync: n.sync.needed, Load: n.load.Load,
 		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}

@@ -36,10 +36,21 @@ func (m *Manager) Run(ctx context.Context) {
 			return
 		case <-time.After(time.Until(next)):
 		}
-		if m.acquire(ctx) != nil {
+		m.awaitResume(ctx)
+		if ctx.Err() != nil || m.acquire(ctx) != nil {
 			return
 		}
 		m.work(ctx)
+	}
+}
+
+// awaitResume returns when Config.Paused is false, or ctx ends.
+func (m *Manager) awaitResume(ctx context.Context) {
+	for m.cfg.Paused != nil && m.cfg.Paused() && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
 	}
 }
 

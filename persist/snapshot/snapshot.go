@@ -74,6 +74,9 @@ type Config struct {
 	// other stores.
 	Checkpoint func() (saved func())
 
+	// Paused, if not nil, reports whether Run must leave the stores alone for now.
+	Paused func() bool
+
 	// Erasures, if not nil, returns a number that changes after data was erased from the State.
 	// Older values that may have it are then removed early.
 	Erasures func() uint64

@@ -91,3 +91,29 @@ func TestARunningNodeTurnsAwayOneThatIsTooOld(t *testing.T) {
 		}
 	})
 }
+
+// The seed has no join list, so it founds a cluster before the older node finds it.
+func TestASeedWithoutItsDiskWaitsForANodeThatIsTooOld(t *testing.T) {
+	binary := released.Binary(t, "57bd7ac")
+	const config = "version: 1\nlimits: [{name: credits, capacity: 100, window: lifetime, strict: true}]\n"
+	seed := process.Start(t, process.Options{Node: "seed", Binary: binary, Config: config})
+	old := process.Start(t, process.Options{Node: "old", Binary: binary, Config: config, Join: []string{seed.Gossip}})
+	old.Eventually(patience, "allows the take", func() bool {
+		return old.Post("/v1/take/credits/ann?cost=100&idempotency_key=all") == http.StatusOK
+	})
+	seed.Stop()
+	seed.Wipe()
+	seed.Binary, seed.Hasty = process.Binary(t), true
+	seed.Restart()
+	awaitText(seed, "/readyz", "old runs a release before")
+
+	old.Stop()
+	awaitText(seed, "/readyz", "old has stopped")
+	if seed.Post("/v1/take/credits/ann") == http.StatusOK {
+		t.Error("the seed decides without its cluster")
+	}
+	old.Binary, old.Hasty = seed.Binary, true
+	old.Restart()
+	seed.Ready(patience)
+	seed.Eventually(patience, "has the take", func() bool { return seed.Tokens("credits", "ann") == 0 })
+}

@@ -130,6 +130,7 @@ func (s *Service) Open() error {
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
+		Paused:     s.awaitsUpgrade,
 		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {
@@ -183,6 +184,10 @@ func (s *Service) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return s.awaitLast(done)
 }
+
+// awaitsUpgrade reports whether the stores belong to a cluster that is too old for this node. A
+// founder can learn that after Begin. It may have served by then, so it still saves when it stops.
+func (s *Service) awaitsUpgrade() bool { return s.cfg.Gossip.View().AwaitsUpgrade }
 
 // Begin allows snapshots. Call it once, when the node has caught up.
 func (s *Service) Begin() { close(s.begun) }
