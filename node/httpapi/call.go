@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"errors"
 	"net/http"
 	"net/url"
@@ -100,7 +99,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 		c.req.IdempotencyKey = header
 	}
 	if r.URL.RawQuery != "" || r.ContentLength != 0 {
-		if err := s.parse(w, c, body); err != nil {
+		if err := s.parse(c, body); err != nil {
 			return err
 		}
 	}
@@ -127,7 +126,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 
 // parse completes a request from the query and the body.
-func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
+func (s *API) parse(c *call, body received) error {
 	r, req := c.request, &c.req
 	args, err := appendQueryArgs(c.args[:0], r)
 	switch {
@@ -137,37 +136,12 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	case err != nil:
 		return err
 	case r.ContentLength == 0:
-	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
-		args, err = s.addBody(w, body, args, bodyRules{
-			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),
-			idempotent: req,
-			check: func(args decision.Args) error {
-				trial := *req
-				return s.decisions.Parse(&trial, slices.DeleteFunc(slices.Clone(args), func(a decision.Arg) bool {
-					return s.decisions.IsIdempotencyArg(req, a.Name)
-				}))
-			},
-		})
-		return cmp.Or(err, s.decisions.ParseKeyed(req, args))
 	default:
 		if args, err = paramsOf(r, body, ""); err != nil {
 			return err
 		}
 	}
 	return s.decisions.ParseKeyed(req, args)
-}
-
-// amountArgs returns one list for each amount that a request must supply, with the names of the
-// parameters that can supply it. See bodyRules.amounts.
-func (s *API) amountArgs(req *decision.Request) (all [][]string) {
-	amounts := s.decisions.AmountNames(req)
-	if len(amounts) == 0 || len(s.decisions.Limits(req)) == 1 {
-		return [][]string{append(amounts, req.Op.CostName())}
-	}
-	for _, name := range amounts {
-		all = append(all, []string{name})
-	}
-	return all
 }
 
 // bucketPath splits {limit}/{key} and decodes both parts. The key is empty if the path has none;

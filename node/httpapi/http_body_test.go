@@ -49,6 +49,12 @@ func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 		{"take/per-user/ann", `{"cost":5`, `expected a form such as cost=1, or JSON such as {\"cost\": 1}`},
 		{"take/per-user/ann", `{"cost":5} {"cost":5}`, `invalid JSON`},
 		{"take/per-user/ann", "\xff\xfe{\x00}\x00", `not valid UTF-8`},
+		{"take/per-user/ann", `{"amount":500}`, `amount: unknown parameter (accepted: cost)`},
+		{"take/per-user/ann", `{"idempotencyKey":"a"}`, `idempotencyKey: unknown parameter`},
+		{"take/per-user/ann?cost=5", `{"cost":50}`, `cost appears twice`},
+		{"take/per-user/ann?cost=5", `{"idempotency_key":"a"`, `invalid JSON`},
+		{"reserve/per-user/ann", `amount=500`, `amount: unknown parameter`},
+		{"credit/per-user/ann", `{"tokens":5,"id":"a"}`, `id: unknown parameter`},
 		{"charge/per-user/ann", `five`, `five: unknown parameter (accepted: cost)`},
 		{"take/per-user?X-User-ID=ann&tokens=5", ``, `tokens: unknown parameter (accepted: X-User-ID, cost)`},
 	} {
@@ -121,8 +127,7 @@ func TestAMultipartFormIsRead(t *testing.T) {
 	}
 }
 
-// The first release ignored the body of these calls, and unknown parameters of a settlement.
-func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
+func TestASettlementReportsTheContentThatItIgnores(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
 	large := strings.Repeat("x", 70_000)
 	cases := []struct{ query, body, amount, ignored string }{ // N is the name of the amount
@@ -146,31 +151,22 @@ func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
 		{"", `N=5;a=b`, "400", ""},
 		{"N=5", strings.Repeat(large, 15), "413", ""},
 	}
-	for op, amount := range map[string]string{"take": "cost", "reserve": "cost", "credit": "tokens", "settle": "used"} {
-		reported := 0
-		for i, c := range cases {
-			bucket, named := fmt.Sprint("per-user/", op, i), strings.NewReplacer("N", amount).Replace
-			target := bucket
-			if op == "credit" || op == "settle" {
-				id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").Text)
-				if op == "settle" {
-					target = id
-				}
-			}
-			a := n.Call(t, "POST", "/v1/"+op+"/"+target+"?"+named(c.query), named(c.body))
-			got := strconv.Itoa(a.StatusCode)
-			if m := regexp.MustCompile(`"` + amount + `":(\d+)`).FindStringSubmatch(a.Text); m != nil && a.StatusCode == 200 {
-				got = m[1]
-			}
-			if ignored := a.Header.Get(api.HeaderIgnored); got != c.amount || ignored != named(c.ignored) {
-				t.Errorf("%s?%s %.40q: %s, ignored %q; want %s, %q", op, c.query, c.body, got, ignored, c.amount, c.ignored)
-			}
-			if c.ignored != "" {
-				reported++
-			}
+	reported, named := 0, strings.NewReplacer("N", "used").Replace
+	for i, c := range cases {
+		id := fixture.IDOf(n.Call(t, "POST", fmt.Sprint("/v1/reserve/per-user/", i, "?cost=50"), "").Text)
+		a := n.Call(t, "POST", "/v1/settle/"+id+"?"+named(c.query), named(c.body))
+		got := strconv.Itoa(a.StatusCode)
+		if m := regexp.MustCompile(`"used":(\d+)`).FindStringSubmatch(a.Text); m != nil && a.StatusCode == 200 {
+			got = m[1]
 		}
-		n.Scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation=%q} %d`, op, reported))
+		if ignored := a.Header.Get(api.HeaderIgnored); got != c.amount || ignored != named(c.ignored) {
+			t.Errorf("%s %.40q: %s, ignored %q; want %s, %q", c.query, c.body, got, ignored, c.amount, c.ignored)
+		}
+		if c.ignored != "" {
+			reported++
+		}
 	}
+	n.Scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation="settle"} %d`, reported))
 	id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").Text)
 	if a := n.Call(t, "POST", "/v1/settle/"+id+"?used=7&trace=1&trace=2&x=%zz", ""); a.StatusCode != 200 || a.Header.Get(api.HeaderIgnored) != "trace, x" {
 		t.Errorf("%s, ignored %q", a.Text, a.Header.Get(api.HeaderIgnored))

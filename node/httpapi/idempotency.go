@@ -23,11 +23,6 @@ func headerKey(r *http.Request) string {
 	return ""
 }
 
-// hasKey reports whether a request has an idempotency key, from its header or in args.
-func (s *API) hasKey(req *decision.Request, args decision.Args) bool {
-	return req.IdempotencyKey != "" || args.Value(decision.IdempotencyArg) != "" && s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg)
-}
-
 // reportIgnoredKeys names, in a response header, the idempotency keys of a call that the decision
 // ignored.
 func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// Programs may send arbitrary content in the body of a take, a credit, a reservation and a
-// settlement. These routes therefore read the fields that they know, and report the others as ignored.
+// A settlement or a renewal that is rejected counts nothing, although the work has been done. These
+// routes therefore read the fields that they know, and report the others as ignored.
 
 // bodyRules says what a route reads from a body.
 type bodyRules struct {
@@ -21,8 +21,6 @@ type bodyRules struct {
 	amounts [][]string // the query supplies all amounts if it contains one name from each list
 	check   func(decision.Args) error
 	ignored ignoredNames // parameters of the query that have no effect
-
-	idempotent *decision.Request // the request, if the route accepts an idempotency key
 }
 
 // wholeBody stands for content without a name in X-RateLimit-Ignored.
@@ -47,16 +45,11 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 	args, ignored := slices.Clone(query), rules.ignored
 	ignore := ignored.add
 	var invalid error
-	var keyed decision.Args // the idempotency fields are kept separately, so that another invalid field does not discard them
 	malformed := eachBodyField(body.contentType, body.data, func(f field) error {
 		_, inQuery := query.Get(f.name)
 		switch known := decision.HasName(rules.known, f.name); {
 		case !known && f.bare:
 			ignore(wholeBody)
-		case !known && !inQuery && rules.idempotent != nil && s.decisions.IsIdempotencyArg(rules.idempotent, f.name):
-			if f.invalid != nil || f.value == "" || keyed.Add(f.name, f.value) != nil {
-				ignore(f.name)
-			}
 		case !known || inQuery:
 			ignore(f.name)
 		default:
@@ -83,13 +76,6 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 	}
 	if err := cmp.Or(malformed, invalid); err != nil && !givesAmounts(query, rules.amounts) {
 		return nil, err
-	}
-	if keyed != nil {
-		if all := slices.Concat(args, keyed); s.hasKey(rules.idempotent, all) {
-			args = all
-		} else {
-			ignore(keyed[0].Name) // a ttl without an idempotency key has no effect
-		}
 	}
 	s.reportIgnored(w, rules.route, ignored)
 	return args, nil

@@ -20,16 +20,15 @@ info:
 
     | Endpoint | Unknown query parameter | Unknown body field | Same name in query and body |
     | --- | --- | --- | --- |
-    | take, credit, reserve | 400 | ignored | the query applies |
+    | take, charge, credit, reserve, top-up, batch | 400 | 400 | 400 |
     | settle, renew | ignored | ignored | the query applies |
-    | charge, top-up, batch | 400 | 400 | 400 |
     | check | ignored | the body is not read | the body is not read |
 
     Except on checks, the response header `X-RateLimit-Ignored` lists what was ignored, and `openclaw_http_ignored_parameters_total` counts such requests.
     A body that has no named fields is listed as `(body)`.
 
-    A body with malformed JSON or an invalid value is rejected with 400, because the request could be undercounted. If the query already gives the amount,
-    such a body is ignored instead.
+    A body with malformed JSON or an invalid value is rejected with 400, because the request could be undercounted. A settlement or a renewal
+    ignores such a body if the query already gives the amount.
 
     ## Hashes without a prefix
 

@@ -126,7 +126,7 @@ func (s *API) queueRequest(w http.ResponseWriter, r *http.Request, rest string) 
 	c := &call{request: r, req: decision.Request{Example: pathExample}}
 	c.req.Name, c.req.Key, err = bucketPath(r, rest)
 	if err == nil && (r.URL.RawQuery != "" || r.ContentLength != 0) {
-		err = s.parse(w, c, receive(w, r, nil))
+		err = s.parse(c, receive(w, r, nil))
 	}
 	return c.req, err
 }

@@ -136,11 +136,6 @@ func (op Op) CostName() string {
 	return "cost"
 }
 
-// AmountNames returns the names of the amounts that the limits of a request count.
-func (s *Service) AmountNames(req *Request) []string {
-	return appendAmountNames(nil, s.Limits(req))
-}
-
 // ArgNames returns the arguments that Parse accepts for a request.
 func (s *Service) ArgNames(req *Request) []string { return s.argNames(req, make([]string, 0, 8)) }
 

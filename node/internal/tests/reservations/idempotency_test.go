@@ -77,11 +77,11 @@ func TestIdempotencyKeySurvivesRestartButNotErasure(t *testing.T) {
 func TestIdempotencyArguments(t *testing.T) {
 	harness.Story(t, 1, fmt.Sprintf(keyedLimits, false), func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, long := nodes[0], strings.Repeat("k", 256)
-		for _, bad := range []string{"&idempotency_key=" + long, " idempotency_key=" + long, "&idempotency_key=", "&ttl=1m", "&idempotency_key=k&ttl=2h"} {
+		for _, bad := range []string{"&idempotency_key=" + long, " idempotency_key=" + long, "&idempotency_key=", "&ttl=1m", " ttl=1m", "&idempotency_key=k&ttl=2h"} {
 			a.Want("POST /v1/take/quota/acme?cost=1"+bad, "^400 ")
 		}
 		for range 2 {
-			a.Want("POST /v1/take/quota/acme ttl=soon", "^200 ", "k")
+			a.Want("POST /v1/take/quota/acme", "^200 ", "k")
 			a.Want("POST /v1/charge/quota/acme?cost=10", "^200 ", long)
 			a.OK("POST /v1/take/quota/acme?cost=100&idempotency_key=" + long[1:])
 		}
