@@ -45,6 +45,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 	for _, c := range [][2]string{
 		{"CL.THROTTLE user123 15 30 60 1", "*5 :0 :16 :15 :-1 :2 "},
 		{"CL.THROTTLE u 0 1 2 1\r\nCL.THROTTLE u 0 1 2 1", "*5 :0 :1 :0 :-1 :2 *5 :1 :1 :0 :2 :2 "},
+		{"TAKE throttle u capacity=5 refill_rate=10/ms", `-ERR throttle: rate "10/ms": the unit ms is ambiguous; write 10/m for minutes, or 10/1ms for milliseconds `},
 		{"CL.THROTTLE u 0 1", "-ERR Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>] "},
 		{"CL.THROTTLE u 1000000 1 1", "-ERR throttle: capacity 1000001 is out of range; the limit's config allows 1 to 100000 "},
 		{"CL.THROTTLE u 1 1 0", "-ERR 1 tokens in 0s: the rate must be at most 1000000 tokens per second "},

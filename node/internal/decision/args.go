@@ -2,6 +2,7 @@ package decision
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,6 +123,9 @@ func ParseTokens(name, text string, least int64) (int64, error) {
 func ParseSize(name, capacity, refillRate string) (limit.Size, error) {
 	tokens, err := ParseTokens("capacity", capacity, 0)
 	rate, rateErr := ratetext.Parse(refillRate)
+	if errors.Is(rateErr, ratetext.ErrAmbiguous) {
+		return limit.Size{}, api.Refuse("%s: %v", name, rateErr)
+	}
 	if err != nil || rateErr != nil {
 		return limit.Size{}, api.Refuse("%s requires a valid capacity and refill_rate together, as in capacity=100&refill_rate=10 or capacity=100&refill_rate=600/m", name)
 	}
