@@ -112,7 +112,7 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 		Settings: &n.cfg, Writer: uint64(n.writer), Isolated: n.isolated(), Status: n.life.status, Wall: n.wallNow,
 		Gossip: n.gossip, Refill: n.refill, Limiter: n.Limiter, Strict: n.strict, Storage: n.storage, Log: n.log,
 	}
-	n.membership.SetVoters(cfg.Voters)
+	n.membership.SetVoters(cfg.WantedVoters())
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()

@@ -40,7 +40,7 @@ func (n *Node) newJudge() *reload.Judge {
 func (n *Node) newApplier() reload.Applier {
 	return reload.Applier{
 		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials, SetRatingsLimit: n.SetRatingsLimit,
-		Level: private.Of(n.Limiter).Compatibility(), Voters: n.membership.Voters, SetVoters: n.membership.SetVoters, Isolated: n.isolated(),
+		Level: private.Of(n.Limiter).Compatibility(), Voters: n.cfg.Voters, SetVoters: n.membership.SetVoters, Isolated: n.isolated(),
 	}
 }
 

@@ -62,6 +62,7 @@ func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 	for _, name := range []string{"api-1", "api-2"} {
 		c := embedded(t, twoUploads)
 		c.Node, c.Gossip, c.Join, file = name, "127.0.0.1:0", join, c.File
+		c.Voters = len(join) + 1
 		n, at, _ := nodetest.Start(t, c, New)
 		nodes, join = append(nodes, n), []string{at.Gossip}
 	}

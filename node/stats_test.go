@@ -18,7 +18,7 @@ func TestThePageCallsTheDiskADisk(t *testing.T) {
 
 func TestThePageIsToldWhomToJoin(t *testing.T) {
 	c := fixture.Config(t)
-	c.Join = []string{"edge-2:7946"}
+	c.Join, c.Voters = []string{"edge-2:7946"}, 2
 	if got := newTestServer(t, c).node.shown().Join; !slices.Equal(got, c.Join) {
 		t.Error(got)
 	}

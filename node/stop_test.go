@@ -187,6 +187,7 @@ func TestPeersGetWhatAStoppingNodeAllows(t *testing.T) {
 	_, at, stop := nodetest.Start(t, c, New)
 	other := stopConfig(t)
 	other.Node, other.Join = "edge-2", []string{at.Gossip}
+	other.Voters = 2
 	peer, _, _ := nodetest.Start(t, other, New)
 	allowed := callThroughStop(t, keptCallers(t, &c, at, nil), stop)
 	nodetest.Eventually(t, "the peer has all takes", func() bool { return usedOn(t, peer) == allowed })

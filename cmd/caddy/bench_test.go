@@ -110,7 +110,7 @@ func BenchmarkThreeInstances(b *testing.B) {
 	for i := range 3 {
 		c := newInstance(b, limits).run(caddyfile(edge(fmt.Sprintf("node caddy-%d\ngossip $GOSSIP\n%s", i, join)), site))
 		c.awaitReady()
-		cluster, join = append(cluster, c), "join "+c.gossip
+		cluster, join = append(cluster, c), "voters 3\njoin "+c.gossip
 	}
 	for run := 1; b.Loop(); run++ {
 		var clients sync.WaitGroup

@@ -135,7 +135,7 @@ func TestTheFirstRequestWaitsForTheNode(t *testing.T) {
 				}
 			}
 		}()
-		c.run(caddyfile(edge("node caddy\ngossip $GOSSIP\njoin "+peer.Gossip), limited))
+		c.run(caddyfile(edge("node caddy\ngossip $GOSSIP\nvoters 2\njoin "+peer.Gossip), limited))
 		if r := <-first; r.left() != 1000000-used {
 			t.Fatalf("start %d: status %d, with %d tokens left", used, r.status, r.left())
 		}
@@ -210,9 +210,9 @@ func TestAForgottenNodeRejoinsItsCluster(t *testing.T) {
 	t.Parallel()
 	const limits = quota + "gossip: {lease: 1s}\n"
 	ordinary := process.Start(t, process.Options{Node: "ordinary", Config: limits})
-	first := newInstance(t, limits).run(caddyfile(edge("node first\ngossip $GOSSIP\njoin "+ordinary.Gossip), limited))
+	first := newInstance(t, limits).run(caddyfile(edge("node first\ngossip $GOSSIP\nvoters 2\njoin "+ordinary.Gossip), limited))
 	first.awaitReady()
-	second := newInstance(t, limits).run(caddyfile(edge("node second\ngossip $GOSSIP\njoin "+ordinary.Gossip), limited))
+	second := newInstance(t, limits).run(caddyfile(edge("node second\ngossip $GOSSIP\nvoters 2\njoin "+ordinary.Gossip), limited))
 	second.awaitReady()
 	shared := func(client string) {
 		second.expect("/", from(client), 200)

@@ -30,6 +30,17 @@ func loadEnvironment(configFile string) {
 	}
 }
 
+// flagsBeside returns the flags of a node that has a config file, the variables beside it, and the
+// flags in args.
+func flagsBeside(configFile string, args []string) (*flags, error) {
+	loadEnvironment(configFile)
+	program := describe()
+	_, err := program.Parse(args)
+	f := program.Struct.(*flags)
+	f.Config = configFile
+	return f, err
+}
+
 // serviceLink matches the variables that Kubernetes and Docker add for each service.
 var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT|PORT_\d+_|PORT=\w+://)`)
 

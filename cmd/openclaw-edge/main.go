@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/cmd/openclaw-edge/exporter"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
 )
 
@@ -34,10 +33,10 @@ type flags struct {
 	Gossip      string   `env:"OPENCLAW_GOSSIP" help:"Listen address for gossip, on UDP and TCP (default ${default})."`
 	Advertise   string   `env:"OPENCLAW_ADVERTISE" placeholder:"HOST:PORT" help:"Gossip address that other nodes connect to, if it differs from --gossip."`
 	Join        []string `env:"OPENCLAW_JOIN" placeholder:"HOST:PORT" help:"Gossip addresses of nodes to join. List every node: one is enough to join, but strict limits rely on the full list."`
-	Voters      int      `env:"OPENCLAW_VOTERS" placeholder:"N" help:"Number of voting nodes that the cluster is meant to have, in all regions. Overrides gossip.voters, also after a reload."`
+	Voters      int      `env:"OPENCLAW_VOTERS" placeholder:"N" help:"Number of voting nodes that the cluster is meant to have, in all regions. Overrides gossip.voters, also after a reload (default: the length of a join list of 3 or more)."`
 	Insecure    bool     `env:"OPENCLAW_INSECURE" help:"Allow unencrypted gossip on a non-loopback address. Use only on trusted networks."`
-	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for state that survives a restart (default ${default})."`
-	MaxMemory   string   `env:"OPENCLAW_MAX_MEMORY" placeholder:"SIZE" help:"Memory to stay below, by closing the limits that fill it: a size such as 512MiB, or auto to follow the limit of the container, unit or machine (default: off)."`
+	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for state that survives a restart (default ${default}). With --config, later starts find the first one from any working directory."`
+	MaxMemory   string   `env:"OPENCLAW_MAX_MEMORY" placeholder:"SIZE" default:"auto" help:"Memory to stay below, by closing the limits that fill it: a size such as 512MiB, auto to follow the limit of the container, unit or machine, or off (default ${default})."`
 	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`
 	LogFormat   string   `env:"OPENCLAW_LOG_FORMAT" default:"text" enum:"text,json" help:"Log format: text or json (default ${default})."`
 	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file (default: standard error)."`
@@ -77,7 +76,7 @@ func (*runCmd) Examples() string {
 openclaw-edge run
 
 # Join a cluster. The config file must name a gossip key.
-openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946`
+openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946 --voters 3`
 }
 
 type checkCmd struct {
@@ -91,7 +90,8 @@ type checkCmd struct {
 func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code,
 except those about ignored values with --strict. With compatibility_level: 2, such values are always errors.
-Environment variables and files that the config refers to must be present. Variables may be in the file "environment" beside it.`
+The check fails whenever the start would, except for ports and the data directory, which a running node holds. So give it the node's flags
+and environment variables, and the files that the config refers to. Variables may be in the file "environment" beside the config.`
 }
 
 func (*checkCmd) Examples() string {
@@ -179,7 +179,7 @@ func start(args []string) int {
 	}
 	switch c := command.Struct.(type) {
 	case *checkCmd:
-		err = c.run()
+		err = c.run(args)
 	case *initCmd:
 		err = c.run(program, args)
 	case *convertCmd:
@@ -191,7 +191,7 @@ func start(args []string) int {
 	case *versionCmd:
 		err = c.run()
 	default:
-		err = run(program.Struct.(*flags))
+		err = run(program)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -200,10 +200,13 @@ func start(args []string) int {
 	return 0
 }
 
-// check validates a config file as a starting node does, and compares it with the file against, if that is given.
-func (r *checkReport) check(file, against string, strict bool) error {
-	loadEnvironment(file)
-	c, warnings, err := config.Read(file)
+// check validates a config file and the node's flags in args as a starting node does. It compares the file with against, if that is given.
+func (r *checkReport) check(args []string, file, against string, strict bool) error {
+	f, err := flagsBeside(file, args)
+	if err != nil {
+		return err
+	}
+	c, warnings, err := f.config()
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		r.warn(os.Stderr, "warning: "+w)
 	}
@@ -211,7 +214,7 @@ func (r *checkReport) check(file, against string, strict bool) error {
 		r.warn(os.Stderr, w)
 	}
 	if err == nil {
-		err = errors.Join(access.Check(&c), r.warnIfServiceCannotRead(file))
+		err = r.warnIfServiceCannotRead(file)
 	}
 	if err != nil {
 		return err

@@ -140,9 +140,9 @@ var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?))?b?$`)
 // bytes, and Mi is 2^20.
 func parseMaxMemory(text string) (int64, error) {
 	switch text {
-	case "", "off", "0":
+	case "off", "0":
 		return 0, nil
-	case "auto":
+	case "", "auto":
 		return math.MaxInt64, nil
 	}
 	invalid := fmt.Errorf("--max-memory %q: use a size such as 512MiB or 2GB, auto, or off", text)

@@ -71,7 +71,7 @@ func TestGCPercent(t *testing.T) {
 }
 
 func TestParseMaxMemory(t *testing.T) {
-	for text, want := range map[string]int64{"": 0, "off": 0, "auto": 1<<63 - 1, "512MiB": 512 << 20, "512Mi": 512 << 20, "1.5GiB": 3 << 29, "550 MB": 550e6, "2g": 2e9, "67108864": 64 << 20} {
+	for text, want := range map[string]int64{"": 1<<63 - 1, "off": 0, "auto": 1<<63 - 1, "512MiB": 512 << 20, "512Mi": 512 << 20, "1.5GiB": 3 << 29, "550 MB": 550e6, "2g": 2e9, "67108864": 64 << 20} {
 		if got, err := parseMaxMemory(text); got != want || err != nil {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}

@@ -50,9 +50,9 @@ type configSummary struct {
 	Version uint64 `json:"version"`
 }
 
-func (c *checkCmd) run() error {
+func (c *checkCmd) run(args []string) error {
 	r := checkReport{File: c.File, Warnings: []string{}, asJSON: c.Output == "json"}
-	err := r.check(c.File, c.Against, c.Strict)
+	err := r.check(args, c.File, c.Against, c.Strict)
 	if err == nil && c.Peers {
 		err = r.checkPeers(c.File)
 	}

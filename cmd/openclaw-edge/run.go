@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,17 +11,21 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"reflect"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/openclaw/edge/cmd/cli"
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/datadir"
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
 )
 
 // run is the node's life, from flags to SIGTERM.
-func run(f *flags) error {
+func run(program *cli.Command) error {
+	f := program.Struct.(*flags)
 	c, warnings, err := f.config()
 	if err != nil {
 		return err
@@ -42,6 +47,11 @@ func run(f *flags) error {
 	}
 	if err != nil {
 		return err
+	}
+	if program.IsDefault("data-dir") {
+		if c.DataDir, err = f.defaultDataDir(); err != nil {
+			return err
+		}
 	}
 	limitMemory(c.MaxMemory, log)
 	limitHeapGrowth()
@@ -102,11 +112,11 @@ func fromHere(address string) string {
 	return address
 }
 
-// config lays flags and environment over file and defaults.
+// config lays flags and environment over file and defaults. Its error lists all that is wrong.
 func (f *flags) config() (config.Config, []string, error) {
-	c, warnings, err := config.Read(f.Config)
-	if err != nil {
-		return c, warnings, err
+	c, warnings, fileErr := config.Read(f.Config)
+	if fileErr != nil && reflect.DeepEqual(c.Limits, config.Default().Limits) { // nothing was read
+		return c, warnings, fileErr
 	}
 	c.Node, c.Region = cmp.Or(f.Node, c.Node), cmp.Or(f.Region, c.Region)
 	if len(f.Join) > 0 {
@@ -116,19 +126,32 @@ func (f *flags) config() (config.Config, []string, error) {
 		c.Voters, c.VotersFixed = f.Voters, true
 	}
 	c.HTTP, c.GRPC, c.Redis, c.Gossip, c.Advertise = f.HTTP, f.GRPC, f.Redis, f.Gossip, f.Advertise
-	c.MetricsPort, c.DataDir, c.Insecure = f.MetricsPort, f.DataDir, f.Insecure
-	c.HTTPSocket = f.HTTPSocket
+	c.MetricsPort, c.DataDir, c.HTTPSocket = f.MetricsPort, f.DataDir, f.HTTPSocket
+	c.Insecure = f.Insecure || fileErr != nil // the error may be the reason why the file has no keys
+	var modeErr, memoryErr error
 	if f.SocketMode != "" {
 		mode, err := strconv.ParseUint(f.SocketMode, 8, 9)
 		if err != nil {
-			return c, warnings, fmt.Errorf("--http-socket-mode %q: use octal permissions up to 0777, such as 0660", f.SocketMode)
+			modeErr = fmt.Errorf("--http-socket-mode %q: use octal permissions up to 0777, such as 0660", f.SocketMode)
 		}
 		c.HTTPSocketMode = os.FileMode(mode)
 	}
-	if c.MaxMemory, err = parseMaxMemory(f.MaxMemory); err != nil {
-		return c, warnings, err
+	c.MaxMemory, memoryErr = parseMaxMemory(f.MaxMemory)
+	return c, warnings, errors.Join(fileErr, modeErr, memoryErr, c.Check(), access.Check(&c))
+}
+
+// defaultDataDir returns the data directory of a node without --data-dir. With a config file, it
+// does not depend on the working directory.
+func (f *flags) defaultDataDir() (string, error) {
+	if info, err := os.Stat(f.Config); err != nil || !info.Mode().IsRegular() { // a pipe has no lasting name
+		return f.DataDir, nil
 	}
-	return c, warnings, c.Check()
+	n := datadir.Node{Config: f.Config, Name: f.Node}
+	dir, err := n.Find()
+	if err != nil {
+		return "", err
+	}
+	return dir, n.Remember(dir)
 }
 
 func (f *flags) logger() (log *slog.Logger, closeLog func(), err error) {

@@ -37,7 +37,7 @@ func TestSocketPeersAreLoopbackAndNeedTheSameTokens(t *testing.T) {
 		"default":      {func(*config.Config) {}, 200, 200},
 		"no fast path": {func(c *config.Config) { c.NoFastPath = true }, 200, 200},
 		"untrusted":    {func(c *config.Config) { c.TrustedProxies = nil }, 429, 200},
-		"public":       {func(c *config.Config) { c.HTTP = "0.0.0.0:0" }, 200, 403},
+		"public":       {func(c *config.Config) { c.HTTP, c.APIAllowAnonymous = "0.0.0.0:0", true }, 200, 403},
 		"token":        {func(c *config.Config) { c.APITokenEnv = "SOCKET_TOKEN" }, 200, 401},
 	} {
 		t.Run(name, func(t *testing.T) {

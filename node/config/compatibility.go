@@ -32,7 +32,3 @@ func (r *reader) checkHostBits(a at[string], path string) {
 			path, a.value, network.Masked())
 	}
 }
-
-// lacksVoters reports whether a node would join others and vote, without knowing how many voters
-// there are.
-func (c *Config) lacksVoters() bool { return len(c.Join) > 0 && !c.NoVote && c.Voters == 0 }

@@ -14,6 +14,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -30,7 +31,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
@@ -77,7 +77,7 @@ type Config struct {
 	MaxExtrapolation time.Duration     // gossip.max_extrapolation: how long a peer may be silent before the refill slows down; more: smoother, but more granted in a partition
 	Lease            time.Duration     // unheard for so long, a peer is unreachable; less: partitions show sooner, and slow links look like one
 	ForgetAfter      time.Duration     // a majority forgets a node that has been silent for so long; 0: only people do
-	Voters           int               // gossip.voters: how many voters the cluster is meant to have, in all regions; 0: unknown
+	Voters           int               // gossip.voters: how many voters the cluster is meant to have, in all regions; 0: see WantedVoters
 	AwaitAdvertise   bool              // wait for a name in Advertise that does not exist, instead of failing
 	VotersFixed      bool              // a flag has set Voters, so reloads do not change it
 	NoVote           bool              // gossip.vote: false. The node counts for no majority, and is removed soon after it dies; it refills only with the voters
@@ -109,6 +109,9 @@ type Config struct {
 	APITokenEnv     string // for all of /v1/ but takes and checks; "": this machine needs none if HTTP is on loopback, and others get no answer
 	APIRequireToken bool   // takes and checks need that token, too
 	AdminTokenEnv   string // for what is the operator's alone, beside the token in DATA_DIR/operator.token; "": that one alone
+
+	// APIAllowAnonymous is api.require_token: false. A node that other machines can reach needs this or APIRequireToken.
+	APIAllowAnonymous bool
 
 	Logger    *slog.Logger    // nil: slog.Default()
 	Started   func(Addresses) // called once, when everything listens; may be nil
@@ -181,12 +184,14 @@ func IsLabel(text string) bool { return label.MatchString(text) }
 
 const labelHelp = "use 1 to 64 letters, digits, '.', '_' or '-'"
 
-// Check tells what is wrong with the settings that flags can give, and the flag that
-// mends it. What a file says has been checked when it was read, with line and column.
+// Check returns all that is wrong with the settings that flags can give or affect, and how to
+// correct it. What a file says has been checked when it was read, with line and column.
 func (c *Config) Check() error {
+	var errs []error
+	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	for _, name := range []struct{ flag, text string }{{"node", c.Node}, {"region", c.Region}} {
 		if !label.MatchString(name.text) {
-			return fmt.Errorf("--%s %q: %s", name.flag, name.text, labelHelp)
+			fail("--%s %q: %s", name.flag, name.text, labelHelp)
 		}
 	}
 	for _, addr := range []struct{ flag, text string }{
@@ -194,36 +199,30 @@ func (c *Config) Check() error {
 	} {
 		mayMiss := addr.flag == "advertise" || addr.flag == "redis" || addr.flag == "gossip" && c.NoListen
 		if err := checkAddr(addr.text); err != nil && !(mayMiss && addr.text == "") {
-			return fmt.Errorf("--%s %q: %w", addr.flag, addr.text, err)
+			fail("--%s %q: %w", addr.flag, addr.text, err)
 		}
 	}
 	for _, addr := range c.Join {
 		if err := checkAddr(addr); err != nil {
-			return fmt.Errorf("--join %q: %w", addr, err)
+			fail("--join %q: %w", addr, err)
 		}
 	}
 	if c.Gossip == "" && c.Transport == nil && len(c.Join) > 0 {
-		return fmt.Errorf("cannot join other nodes without a gossip address: set Gossip to HOST:PORT")
+		fail("cannot join other nodes without a gossip address: set Gossip to HOST:PORT")
 	}
 	if c.Gossip == "" && c.Transport == nil && c.NoVote {
-		return fmt.Errorf("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
+		fail("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
 	}
 	if c.MaxMemory != 0 && c.MaxMemory < 64<<20 {
-		return fmt.Errorf("--max-memory is %d bytes, but a node needs at least 64MiB", c.MaxMemory)
-	}
-	if c.Voters < 0 || c.Voters > maxVoters {
-		return fmt.Errorf("--voters %d: use the number of voting nodes in all regions, from 1 to %d", c.Voters, maxVoters)
-	}
-	if compat.NoVoters.RejectedAt(c.CompatibilityLevel) && c.lacksVoters() {
-		return mistake.ErrNoVoters
+		fail("--max-memory is %d bytes, but a node needs at least 64MiB", c.MaxMemory)
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
-		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)
+		fail("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)
 	}
 	if strings.HasPrefix(c.HTTPSocket, "@") {
-		return fmt.Errorf("--http-socket %q: use the path of a file, because an abstract socket has no permissions", c.HTTPSocket)
+		fail("--http-socket %q: use the path of a file, because an abstract socket has no permissions", c.HTTPSocket)
 	}
-	return c.checkGossip()
+	return errors.Join(append(errs, c.checkVoters(), c.checkCallers(), c.checkGossip())...)
 }
 
 func checkAddr(text string) error {

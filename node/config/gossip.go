@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,13 +12,9 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // What a file says of gossip, and who may reach it.
-
-// maxVoters is the size of the largest supported cluster. The schema of gossip.voters has the same bound.
-const maxVoters = 100
 
 func (r *reader) gossip(f *fileSchema, c *Config) {
 	g := &f.Gossip
@@ -40,9 +34,6 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 		r.warn(g.Voters.pos, "gossip.voters: two voters have no majority when one fails, and a node that stops gives up its vote; run three")
 	}
 	c.NoVote = !g.Vote.or(true)
-	if c.lacksVoters() && !g.Voters.set { // only the node can reject this, because a flag may supply the number
-		r.levelWarnings = append(r.levelWarnings, r.say(g.Join[0].pos, "warning: %v. At compatibility level 2, a node rejects this file without one of them", mistake.ErrNoVoters))
-	}
 	c.RoundRegion = g.Round.Region.or(c.RoundRegion)
 	c.RoundWAN = g.Round.WAN.or(c.RoundWAN)
 	for _, d := range []at[time.Duration]{g.Lease, g.MaxExtrapolation, g.Round.WAN, g.Round.Region} {
@@ -133,12 +124,7 @@ func parseKey(text string) ([]byte, error) {
 
 // OpenGossip tells whether strangers may reach gossip, and no key keeps them out.
 func (c *Config) OpenGossip() bool {
-	if len(c.GossipKeys) > 0 || c.Transport != nil {
-		return false
-	}
-	host, _, err := net.SplitHostPort(c.Gossip)
-	addr, bad := netip.ParseAddr(host)
-	return err == nil && host != "localhost" && (bad != nil || !addr.Unmap().IsLoopback())
+	return len(c.GossipKeys) == 0 && c.Transport == nil && isRemote(c.Gossip)
 }
 
 // checkGossip refuses a node whose limits any stranger could change, and says what to write.

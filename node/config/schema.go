@@ -118,7 +118,7 @@ type planNumbers struct {
 
 type gossipSchema struct {
 	Join             []at[string]      `yaml:"join" apply:"reload" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
-	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"unknown" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes. A voter with a join list requires it."`
+	Voters           at[uint64]        `yaml:"voters" apply:"reload" unset:"the length of a join list of 3 or more" range:"1..100" doc:"Number of voting nodes that the cluster is meant to have, in all regions together. From 3 on, a node that stops keeps its vote unless that many others keep running. New nodes start no cluster until more than half of that number have met. Lower it before you remove nodes. A voter whose join list has one or two addresses requires it."`
 	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
 	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
 	Encryption       at[string]        `yaml:"encryption" default:"require" enum:"accept,send,require" doc:"Stage of enabling encryption in a running cluster. 'accept' sends plaintext and 'send' sends encrypted messages, while both accept either. 'require' accepts only encrypted messages. Applies only if there is a gossip key."`
@@ -167,7 +167,7 @@ type redisTLSSchema struct {
 type apiSchema struct {
 	TokenEnv     at[string] `yaml:"token_env" doc:"Environment variable that holds the API token. It protects the endpoints under '/v1/' other than takes, checks and those that need the operator token."`
 	ReadTokenEnv at[string] `yaml:"read_token_env" doc:"Environment variable that holds a read-only token, which is valid for the 'GET' requests that the API token protects."`
-	RequireToken at[bool]   `yaml:"require_token" default:"false" doc:"Require the API token for takes and checks too. Requires 'api.token_env'."`
+	RequireToken at[bool]   `yaml:"require_token" unset:"false on loopback" doc:"Whether takes and checks need the API token too. 'true' requires 'api.token_env'. A node with a listener that is not on loopback starts only with this setting, or with 'tls.client_ca'."`
 }
 
 type adminSchema struct {

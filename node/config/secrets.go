@@ -102,6 +102,7 @@ func (r *reader) api(f *fileSchema, c *Config) {
 	}
 	c.APIReadTokenEnv = a.ReadTokenEnv.or("")
 	c.APITokenEnv, c.APIRequireToken = a.TokenEnv.or(""), a.RequireToken.or(false)
+	c.APIAllowAnonymous = a.RequireToken.set && !c.APIRequireToken
 	if !c.APIRequireToken {
 		return
 	}

@@ -26,7 +26,7 @@ func TestStrangersTakeAndCheckOnly(t *testing.T) {
 		{"a name that leads to loopback", "127.0.0.1:8080", "evil.example:8080"},
 	} {
 		config := fixture.Config(t)
-		config.HTTP = c.listens
+		config.HTTP, config.APIAllowAnonymous = c.listens, true
 		s := harness.IdleServer(t, config)
 		calls := everyCall(s)
 		if len(calls) < 30 {
@@ -82,7 +82,7 @@ func codeOf(w *httptest.ResponseRecorder) api.Code {
 
 func TestTheCodeNamesAMissingToken(t *testing.T) {
 	config := fixture.Config(t)
-	config.HTTP = "10.0.0.1:8080"
+	config.HTTP, config.APIAllowAnonymous = "10.0.0.1:8080", true
 	s := harness.IdleServer(t, config)
 	for _, call := range everyCall(s) {
 		if w := fixture.Serve(s, call, config.HTTP); refused(w.Code) != (codeOf(w) == "invalid_token") {

@@ -14,6 +14,7 @@ import (
 // the listen address and the host name.
 func TestATokenOpensWhatItIsFor(t *testing.T) {
 	c := fixture.WithTokens(t)
+	c.APIAllowAnonymous = true
 	for _, c.HTTP = range []string{"127.0.0.1:8080", "10.0.0.1:8080"} {
 		for _, c.APIRequireToken = range []bool{false, true} {
 			s := harness.IdleServer(t, c)

@@ -13,6 +13,7 @@ const plansConfig = `version: 1
 keys: {org: {header: X-Org}}
 limits: [{name: tokens, key: org, capacity: 100, window: lifetime}]
 plans: {pro: {tokens: 5000}, max: {tokens: 90000}}
+api: {require_token: false}
 gossip: {lease: 1s, keys: [` + process.GossipKey + `]}
 `
 

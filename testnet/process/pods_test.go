@@ -14,7 +14,7 @@ import (
 // it is refused. Then all of them die, and come back with their disks at new addresses.
 func TestPods(t *testing.T) {
 	network := process.NewNetwork(t, 12)
-	config := "version: 1\nlimits: [{name: g, capacity: 100, refill_rate: 50}]\ngossip: {join: [\"pods:7946\"], keys: [" + process.GossipKey + "]}\n"
+	config := "version: 1\nlimits: [{name: g, capacity: 100, refill_rate: 50}]\napi: {require_token: false}\ngossip: {join: [\"pods:7946\"], voters: 3, keys: [" + process.GossipKey + "]}\n"
 	start := func(from, to int) (pods []*process.Node) {
 		for i := from; i < to; i++ {
 			pods = append(pods, process.Start(t, process.Options{Node: fmt.Sprint("edge-", i), Config: config, Machine: network.Machine(i), Hasty: true}))

@@ -129,7 +129,7 @@ func (n *Node) Restart() {
 		words = append(words, "--config", file)
 	}
 	cmd := exec.Command(words[0], append(words[1:], n.Flags...)...)
-	cmd.Env = append(os.Environ(), n.Env...)
+	cmd.Env = slices.Concat(os.Environ(), n.voters(), n.Env)
 	cmd.Stdout, cmd.Stderr = &n.log, &n.log
 	child, err := program.Run(cmd)
 	if err != nil {
@@ -138,6 +138,15 @@ func (n *Node) Restart() {
 	n.child, n.pid = child, cmd.Process.Pid
 	n.client.CloseIdleConnections() // those to the last process
 	n.Eventually(startWithin, "listens", func() bool { return n.Status("/healthz") == http.StatusOK })
+}
+
+// voters returns the variable that a node with a short join list needs, unless its config has the
+// setting. With two voters, a node that stops leaves the cluster.
+func (n *Node) voters() []string {
+	if len(n.Join) == 0 || len(n.Join) > 2 || strings.Contains(n.Config, "voters:") {
+		return nil
+	}
+	return []string{"OPENCLAW_VOTERS=2"}
 }
 
 // Eventually polls until ok. It fails the test when the process ends before, or after so long.

@@ -166,6 +166,7 @@ func TestOneOfThreeIsCutOff(t *testing.T) {
 limits:
   - {name: g, capacity: 100, refill_rate: 1/h}
   - {name: guarded, capacity: 10, refill_rate: 100, on_partition: quorum, backup: {capacity: 10, refill_rate: 1}}
+api: {require_token: false}
 gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 `, network)
 	a, lone := nodes[0], nodes[2]
@@ -220,7 +221,7 @@ func TestEncryptionIsSwitchedOnByRollingRestarts(t *testing.T) {
 			}
 			n.Stop()
 			serve()
-			n.Config = hourly + "gossip: {" + fmt.Sprintf(gossip, process.GossipKey) + "}\n"
+			n.Config = hourly + "api: {require_token: false}\ngossip: {" + fmt.Sprintf(gossip, process.GossipKey) + "}\n"
 			n.Restart()
 			n.Eventually(soon, "is back", func() bool { return serve() && n.Status("/readyz") == http.StatusOK })
 			whole(nodes)

@@ -94,6 +94,7 @@ func TestUsageIsCountedThroughACrashAndAPartition(t *testing.T) {
 	network := process.NewNetwork(t, 3)
 	nodes := three(t, `version: 1
 limits: [{name: llm, capacity: 1000000000, window: lifetime}]
+api: {require_token: false}
 gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 `, network)
 	lasts := 16 * time.Second

@@ -156,7 +156,7 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 	var nodes []*process.Node
 	for i := range 3 {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Machine: network.Machine(i), Env: webhookEnv,
-			Config: webhookLimits + r.section + "gossip: {keys: [" + process.GossipKey + "]}\n"}
+			Config: webhookLimits + r.section + "api: {require_token: false}\ngossip: {keys: [" + process.GossipKey + "]}\n"}
 		if i > 0 {
 			o.Join = []string{nodes[0].Gossip}
 		}

@@ -69,7 +69,7 @@ func TestImportedRatingsSurviveAPartitionAndACrash(t *testing.T) {
 	var nodes []*process.Node
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: binaries[i], Machine: network.Machine(i), Flags: []string{"--insecure"},
-			Config: "version: 1\nlimits: [{name: per-user, capacity: 10, window: day}]\n"}
+			Config: "version: 1\nlimits: [{name: per-user, capacity: 10, window: day}]\napi: {require_token: false}\n"}
 		if i > 0 {
 			o.Join = []string{nodes[0].Gossip}
 		}

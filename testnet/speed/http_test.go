@@ -234,7 +234,7 @@ func (d deployment) startNodes(b *testing.B, binary, dir string) *server {
 		name, addr, gossip := fmt.Sprint("edge-", i+1), process.FreeAddr(b), process.FreeAddr(b)
 		s.start(b, append([]string{binary, "--config", file, "--node", name, "--data-dir", filepath.Join(b.TempDir(), name),
 			"--http", addr, "--gossip", gossip, "--grpc", process.FreeAddr(b), "--metrics-port", "0", "--region", fmt.Sprint("region-", i+1)}, join...)...)
-		s.url, join = d.url(addr), []string{"--join", gossip}
+		s.url, join = d.url(addr), []string{"--voters=3", "--join", gossip}
 		await(b, s.url+"/readyz", "")
 	}
 	if d.nodes > 1 {

@@ -19,7 +19,7 @@ const (
 	takeoverToken     = "the-public-token-of-this-benchmark"
 	takeoverConfig    = `
 gossip: {keys: ["` + process.GossipKey + `"]}
-api: {token_env: API_TOKEN}
+api: {token_env: API_TOKEN, require_token: false}
 keys: {org: {header: X-Org}}
 limits:
   - {name: daily, key: org, counts: tokens, capacity: 1000000, window: day, strict: true}

@@ -46,6 +46,7 @@ type Settings struct {
 	Gossip    string   `json:"gossip,omitempty"` // "": the node is alone
 	Advertise string   `json:"advertise,omitempty"`
 	Join      []string `json:"join,omitempty"`
+	Voters    int      `json:"voters,omitempty"`
 	DataDir   string   `json:"data_dir,omitempty"` // "": openclaw-edge in Caddy's data directory
 	NoVote    bool     `json:"no_vote,omitempty"`
 }
@@ -69,6 +70,9 @@ func (s *Settings) read() (config.Config, []string, error) {
 	c.NoVote = c.NoVote || s.NoVote
 	if len(s.Join) > 0 {
 		c.Join = s.Join
+	}
+	if s.Voters > 0 {
+		c.Voters, c.VotersFixed = s.Voters, true
 	}
 	return c, warnings, withOptions(c.Check())
 }

@@ -1,6 +1,7 @@
 package openclaw
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/caddyserver/caddy/v2/caddyconfig"
@@ -27,7 +28,7 @@ func init() {
 // parseApp parses the global option:
 //
 //	openclaw_edge [<config>] {
-//		config|node|region|http|gossip|advertise|data_dir <value>
+//		config|node|region|http|gossip|advertise|voters|data_dir <value>
 //		join <addresses...>
 //		no_vote
 //	}
@@ -37,14 +38,21 @@ func parseApp(d *caddyfile.Dispenser, earlier any) (any, error) {
 		return nil, d.Errf("%s is repeated; a process has one node", appName)
 	}
 	var s Settings
+	var voters string
 	d.Args(&s.Config)
 	err := options{
 		values: map[string]*string{
 			"config": &s.Config, "node": &s.Node, "region": &s.Region, "http": &s.HTTP, "gossip": &s.Gossip, "advertise": &s.Advertise, "data_dir": &s.DataDir,
+			"voters": &voters,
 		},
 		lists: map[string]*[]string{"join": &s.Join},
 		flags: map[string]*bool{"no_vote": &s.NoVote},
 	}.parse(d)
+	if err == nil && voters != "" {
+		if s.Voters, err = strconv.Atoi(voters); err != nil || s.Voters < 1 {
+			err = d.Errf("voters %q: use the number of voting nodes in all regions", voters)
+		}
+	}
 	return httpcaddyfile.App{Name: appName, Value: caddyconfig.JSON(s, nil)}, err
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/datadir"
 	"github.com/openclaw/edge/node/api"
 )
 
@@ -32,7 +33,7 @@ const (
 var defaultAddr = "http://127.0.0.1:8080"
 
 // usualDataDirs are the data directories of a node without flags, and of the packages and the image.
-var usualDataDirs = []string{"openclaw-data", serviceDataDir}
+var usualDataDirs = []string{datadir.Name, serviceDataDir}
 
 // localNode is what a node on this machine has written to addresses.json.
 type localNode struct {
@@ -46,7 +47,7 @@ type localNode struct {
 
 // findLocalNode returns the node on this machine that the flags mean, or nil.
 func findLocalNode(ctx context.Context, f *flags) *localNode {
-	dirs := usualDataDirs
+	dirs := slices.Concat(usualDataDirs, datadir.Known())
 	if f.DataDir != "" {
 		dirs = []string{f.DataDir}
 	}

@@ -17,7 +17,6 @@ const (
 	HostBits         Rule = 2 // a network with bits beyond its prefix
 	NoAudience       Rule = 2 // jwt.jwks_url without audience
 	ImpossibleIssuer Rule = 2 // a jwt.issuer that no token has
-	NoVoters         Rule = 2 // a voter with a join list but without gossip.voters
 	RemovedPlan      Rule = 2 // a file that removes a plan with customers
 	ReusedVersion    Rule = 2 // a start with changed limits under the cluster's version
 	AllowanceTopUp   Rule = 2 // a top-up of a lifetime quota that has an allowance

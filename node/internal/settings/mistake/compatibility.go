@@ -1,7 +1,6 @@
 package mistake
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,11 +8,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 )
-
-// ErrNoVoters is the error of a voter at compatibility level 2 that has a join list, but does not
-// know the size of its cluster.
-var ErrNoVoters = errors.New("gossip.voters: missing, so this node would give up its vote whenever it stops; " +
-	"set it to the number of voting nodes in all regions, or pass --voters")
 
 // RemovedPlanInUse returns a Mistake for which Check rejects the file at path if it lacks a working
 // plan that has customers, or may have some.

@@ -11,7 +11,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/request/jwt"
 	"github.com/openclaw/edge/node/internal/settings/compat"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
 
@@ -24,12 +23,12 @@ type Applier struct {
 	Tokens    *jwt.Verifier
 	Denials   *denials.Service
 	Level     *compat.Level
-	Voters    func() int // returns the active gossip.voters
 	SetVoters func(int)
 
 	SetRatingsLimit func(name string)
 
 	Isolated  bool          // the node has no gossip address
+	Voters    int           // Config.Voters, as the file, a flag or a Go program has last set it
 	JoinFixed bool          // the join list is not the file's, but that of a flag or a Go program
 	Applied   config.Config // the file that the node goes by, except for limits and Envoy's rules
 }
@@ -37,7 +36,8 @@ type Applier struct {
 // Apply activates a file. Its gossip settings apply even if its version is outdated, as in a region
 // that has not copied the newest limits yet, but not if it is rejected for a mistake.
 func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err error) {
-	if err := a.checkVoters(c); err != nil {
+	next := a.atNextStart(c)
+	if err := next.Check(); err != nil {
 		return nil, err
 	}
 	file, err := a.Judge.check(c, force)
@@ -47,7 +47,7 @@ func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err er
 	if err := a.rotateKeys(c); err != nil {
 		return nil, err
 	}
-	warnings = append(a.applyVoters(c), a.applyJoin(c)...)
+	warnings = append(a.applyVoters(c, next), a.applyJoin(c)...)
 	return warnings, a.Judge.Limits.Reload(file, force)
 }
 
@@ -88,23 +88,24 @@ func (a *Applier) applyRatingsLimit(c *config.Config) (warnings []string) {
 	return []string{fmt.Sprintf("ratings.limit applies only to this node; change it on every node, because one that still names %s responds to votes with 404", old)}
 }
 
-// checkVoters rejects a file that would leave a voter with a join list but without gossip.voters.
-func (a *Applier) checkVoters(c *config.Config) error {
-	started := a.Judge.Settings
-	if !compat.NoVoters.RejectedAt(c.CompatibilityLevel) || started.NoVote || a.Isolated {
-		return nil
+// atNextStart returns the node's settings with those changes of a file that are valid only with
+// some flags. A reload that accepted a wrong one would leave a node that cannot restart.
+func (a *Applier) atNextStart(c *config.Config) *config.Config {
+	next := *a.Judge.Settings
+	next.Voters = a.Voters
+	if c.Voters != a.Applied.Voters && !next.VotersFixed {
+		next.Voters = c.Voters
 	}
-	join, voters := c.Join, a.Voters()
-	if a.JoinFixed {
-		join = started.Join
+	if !a.JoinFixed && !a.Isolated {
+		next.Join = c.Join
 	}
-	if c.Voters != a.Applied.Voters && !started.VotersFixed {
-		voters = c.Voters
+	if c.APIRequireToken != a.Applied.APIRequireToken || c.APIAllowAnonymous != a.Applied.APIAllowAnonymous {
+		next.APIRequireToken, next.APIAllowAnonymous = c.APIRequireToken, c.APIAllowAnonymous
 	}
-	if len(join) > 0 && voters == 0 {
-		return mistake.ErrNoVoters
+	if c.TLS.ClientCA != a.Applied.TLS.ClientCA {
+		next.TLS.ClientCA = c.TLS.ClientCA
 	}
-	return nil
+	return &next
 }
 
 // rotateKeys activates the gossip keys of a file.
@@ -120,18 +121,16 @@ func (a *Applier) rotateKeys(c *config.Config) error {
 	return nil
 }
 
-// applyVoters applies gossip.voters if the file has changed it, and returns a warning if a flag
-// prevents that.
-func (a *Applier) applyVoters(c *config.Config) (warnings []string) {
-	started := a.Judge.Settings
-	changed := c.Voters != a.Applied.Voters
-	a.Applied.Voters = c.Voters
-	switch {
-	case changed && !started.VotersFixed:
-		a.SetVoters(c.Voters)
-	case started.VotersFixed && c.Voters != 0 && c.Voters != started.Voters:
+// applyVoters applies gossip.voters or its default if the file has changed them, and returns a
+// warning if a flag prevents that.
+func (a *Applier) applyVoters(c, next *config.Config) (warnings []string) {
+	if c.Voters != a.Applied.Voters || !slices.Equal(c.Join, a.Applied.Join) {
+		a.SetVoters(next.WantedVoters())
+	}
+	a.Voters, a.Applied.Voters = next.Voters, c.Voters
+	if next.VotersFixed && c.Voters != 0 && c.Voters != next.Voters {
 		warnings = append(warnings, fmt.Sprintf("gossip.voters: %d has no effect, because --voters or OPENCLAW_VOTERS sets it to %d; restart the node without them",
-			c.Voters, started.Voters))
+			c.Voters, next.Voters))
 	}
 	return warnings
 }

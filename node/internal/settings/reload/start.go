@@ -40,7 +40,7 @@ func (j *Judge) Start(saved, before *crdt.Set) {
 	c, file := j.Settings, j.Limits.InForce()
 	j.start.saved = saved
 	mistakes := rule(c)
-	if compat.ReusedVersion.RejectedAt(c.CompatibilityLevel) && (c.Voters > 1 || c.NoVote) { // a single node applies any version
+	if compat.ReusedVersion.RejectedAt(c.CompatibilityLevel) && (c.WantedVoters() > 1 || c.NoVote) { // a single node applies any version
 		mistakes = append(mistakes, mistake.ReusedVersion(nameOf(c)))
 	}
 	if compat.RemovedPlan.RejectedAt(c.CompatibilityLevel) {

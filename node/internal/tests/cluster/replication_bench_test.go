@@ -25,7 +25,7 @@ func BenchmarkReplication(b *testing.B) {
 		c.Node = fmt.Sprintf("edge-%d", i+1)
 		c.Limits = []crdt.Definition{fixture.Definition(b, "per-user", 1_000_000, "10")}
 		if i > 0 {
-			c.Join = []string{nodes[0].GossipAddr}
+			c.Join, c.Voters = []string{nodes[0].GossipAddr}, 3
 		}
 		nodes = append(nodes, harness.StartNode(b, c))
 	}

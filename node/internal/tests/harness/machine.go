@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -155,10 +156,12 @@ func (m *Machine) TryLaunch() error {
 }
 
 func (m *Machine) newNode() (*node.Node, error) {
+	c := m.Config
+	c.Voters = cmp.Or(c.Voters, config.UnknownVoters)
 	if m.Seeds == nil {
-		return node.New(m.Config)
+		return node.New(c)
 	}
-	return testhook.NewSeeded.(func(config.Config, uint64) (*node.Node, error))(m.Config, m.Seeds.Uint64())
+	return testhook.NewSeeded.(func(config.Config, uint64) (*node.Node, error))(c, m.Seeds.Uint64())
 }
 
 // Start starts a node, and waits until it is ready.

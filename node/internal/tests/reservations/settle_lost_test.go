@@ -39,7 +39,9 @@ func wantSettlement(m *harness.Machine, id string, want int) {
 
 // lostID returns the id of a reservation that no member has.
 func lostID(m *harness.Machine) string {
-	other, err := node.New(m.Config)
+	c := m.Config
+	c.Join = nil
+	other, err := node.New(c)
 	if err != nil {
 		m.T.Fatal(err)
 	}

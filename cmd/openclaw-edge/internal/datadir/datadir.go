@@ -1,0 +1,123 @@
+// Package datadir finds the data directory of a node that has a config file but no --data-dir, so
+// that the same command has the same data in every working directory.
+//
+// A first start uses ./openclaw-data, and records that in a file under the user's state directory.
+// The record is not beside the config, which may be on a read-only disk or in version control.
+package datadir
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// Name is the data directory of a first start, in its working directory.
+const Name = "openclaw-data"
+
+// A Node identifies a node on this machine.
+type Node struct {
+	Config string // the path of its config file
+	Name   string // --node, because several nodes can share a file; may be empty
+}
+
+// Find returns the node's data directory, which need not exist yet. It changes nothing.
+func (n Node) Find() (string, error) {
+	recorded := ""
+	if record, err := n.record(); err == nil {
+		recorded = read(record)
+	}
+	beside := filepath.Join(filepath.Dir(n.Config), Name)
+	switch {
+	case recorded != "" && isDir(Name) && !isSame(recorded, Name):
+		here, _ := filepath.Abs(Name) // it is only shown
+		return "", fmt.Errorf("the node of %s last used the data directory %s, but there is also %s; choose one with --data-dir, or delete the other", n.Config, recorded, here)
+	case isDir(Name):
+		return Name, nil
+	case recorded != "":
+		return recorded, nil
+	case n.Name == "" && isDir(beside): // from a start without a record, or by another user
+		return beside, nil
+	}
+	return Name, nil
+}
+
+// Remember records the directory that Find has returned. It fails only if that directory is new,
+// because an existing one was found without the record.
+func (n Node) Remember(dir string) error {
+	err := n.write(dir)
+	if err == nil || isDir(dir) {
+		return nil
+	}
+	return fmt.Errorf("cannot record where this node keeps its data, so a start in another directory would not find it: %w; pass --data-dir", err)
+}
+
+// Known returns the recorded directories of this user's nodes.
+func Known() (dirs []string) {
+	home, err := recordDir()
+	if err != nil {
+		return nil
+	}
+	records, _ := os.ReadDir(home) // it is missing before the first start
+	for _, record := range records {
+		if dir := read(filepath.Join(home, record.Name())); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+func (n Node) write(dir string) error {
+	record, err := n.record()
+	if err != nil {
+		return err
+	}
+	dir, err = filepath.Abs(dir)
+	if err != nil || read(record) == dir {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(record), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(record, []byte(dir), 0o600)
+}
+
+// record returns the path of the file that names the node's directory.
+func (n Node) record() (string, error) {
+	home, err := recordDir()
+	if err != nil {
+		return "", err
+	}
+	config, err := filepath.Abs(n.Config)
+	id := sha256.Sum256([]byte(config + "\x00" + n.Name))
+	return filepath.Join(home, fmt.Sprintf("%x", id[:16])), err
+}
+
+func recordDir() (string, error) {
+	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
+		return filepath.Join(state, "openclaw-edge"), nil
+	}
+	home, err := os.UserHomeDir()
+	return filepath.Join(home, ".local", "state", "openclaw-edge"), err
+}
+
+// read returns the directory that a record names, or "" if either is gone. Deleting the directory
+// is how a user starts over.
+func read(record string) string {
+	dir, err := os.ReadFile(record)
+	if err != nil || !isDir(string(dir)) {
+		return ""
+	}
+	return string(dir)
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+func isSame(a, b string) bool {
+	one, errA := os.Stat(a)
+	other, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(one, other)
+}
