@@ -51,7 +51,7 @@ func read(t *testing.T, text string) chartutil.Values {
 	return v
 }
 
-// check runs `openclaw-edge check` on the rendered config.
+// check runs the command of the chart's Job, with the variables of the Job and of the image.
 func check(t *testing.T, o objects) (string, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "edge.yaml")
@@ -59,7 +59,8 @@ func check(t *testing.T, o objects) (string, error) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), binary, "check", file)
-	cmd.Env = []string{"GOSSIP_KEY=" + strings.Repeat("k", 43) + "=", "OPENCLAW_API_TOKEN=" + strings.Repeat("t", 32)}
+	cmd.Env = []string{"GOSSIP_KEY=" + strings.Repeat("k", 43) + "=", "OPENCLAW_API_TOKEN=" + strings.Repeat("t", 32), "OPENCLAW_HTTP=:8080"}
+	cmd.Env = append(cmd.Env, variables(o.job().Spec.Template.Spec.Containers[0], map[string]string{"status.podIP": "192.0.2.1"})...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -92,11 +93,7 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	for name, text := range all {
 		t.Run(name, func(t *testing.T) {
 			o := install(t, read(t, text), nil)
-			lines := 1 // more are warnings
-			if !strings.Contains(text, "voters") && !strings.Contains(text, "compatibility_level: 2") {
-				lines++ // level 2 would reject the missing gossip.voters
-			}
-			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != lines {
+			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != 1 { // more lines are warnings
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
 			if name == "all on" && (len(o) != 15 || o["Secret/openclaw-edge"] != nil) {
@@ -106,8 +103,10 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	}
 }
 
-func TestMaxMemoryIsOffByDefault(t *testing.T) {
-	for text, want := range map[string]string{"": "", "maxMemory: auto": "auto", "maxMemory: 512Mi": "512Mi"} {
+func TestMaxMemoryIsAutoByDefault(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "auto", "maxMemory: ''": "auto", "maxMemory: null": "auto", "maxMemory: off": "off", "maxMemory: 'off'": "off", "maxMemory: 512Mi": "512Mi",
+	} {
 		got := ""
 		for _, e := range install(t, read(t, text), nil).set().Spec.Template.Spec.Containers[0].Env {
 			if e.Name == "OPENCLAW_MAX_MEMORY" {
@@ -273,40 +272,41 @@ func TestChangingTheVotersRestartsNoPod(t *testing.T) {
 			t.Errorf("%s voters restart the pods", voters)
 		}
 	}
-	const released = "82d7f4a713ac6a9625e718cec890f279802d66b3fb82976a7f80b6a455bb2504" // from the chart of 5391c9f
+	const released = "4cfe11467f0f0c674ed4b27fc961a3c1f6b73c2c39c337ef83143c8eeba9a97f" // from the chart of 270fc67, with require_token: true
 	if got := unset.set().Spec.Template.Annotations["checksum/config"]; got != released {
 		t.Errorf("the default values have the checksum %s, so an upgrade of the chart alone restarts the pods", got)
 	}
 }
 
-func TestLevel2TakesTheVotersFromReplicas(t *testing.T) {
-	level1 := install(t, nil, nil)
-	five := install(t, read(t, "{replicas: 5, config: {compatibility_level: 2}}"), nil)
+func TestTheVotersFollowReplicas(t *testing.T) {
+	three := install(t, nil, nil)
+	five := install(t, read(t, "replicas: 5"), nil)
 	for _, c := range []struct {
 		values string
 		before objects
 		want   string
 	}{
-		{"{replicas: 5, config: {compatibility_level: 1}}", nil, ""},
-		{"{replicas: 5, config: {compatibility_level: 2}}", level1, "voters: 5"},
-		{"{replicas: 3, config: {compatibility_level: 2, gossip: {voters: null}}}", five, "voters: 3"},
-		{"{replicas: 5, config: {compatibility_level: 2, gossip: {voters: 3}}}", five, "voters: 3"},
-		{"{replicas: 0, config: {compatibility_level: 2}}", five, "voters: 5"},
-		{"{replicas: 0, config: {compatibility_level: 2}}", nil, ""},
+		{"{replicas: 1}", nil, "voters: 1"},
+		{"{replicas: 9}", nil, "voters: 9"}, // more than the join list names
+		{"{replicas: 5, config: {compatibility_level: 2}}", three, "voters: 5"},
+		{"{replicas: 3, config: {compatibility_level: null, gossip: {voters: null}}}", five, "voters: 3"},
+		{"{replicas: 5, config: {gossip: {voters: 3}}}", five, "voters: 3"},
+		{"{replicas: 0}", five, "voters: 5"},
 	} {
 		o := install(t, read(t, c.values), c.before)
-		if got := regexp.MustCompile(`voters:.*`).FindString(o.config().Data["edge.yaml"]); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.values, got, c.want)
+		text := o.config().Data["edge.yaml"]
+		if got := regexp.MustCompile(`voters:.*`).FindString(text); got != c.want || !strings.Contains(text, "compatibility_level: 2\n") {
+			t.Errorf("%s: want %q and the level in\n%s", c.values, c.want, text)
 		}
 		if out, err := check(t, o); err != nil {
 			t.Errorf("%s: %v\n%s", c.values, err, out)
 		}
-		if !reflect.DeepEqual(level1.set().Spec.Template, o.set().Spec.Template) {
+		if !reflect.DeepEqual(three.set().Spec.Template, o.set().Spec.Template) {
 			t.Errorf("%s restarts the pods", c.values)
 		}
 	}
 	// Pods that do not vote need no number, although they join others.
-	install(t, read(t, "config: {compatibility_level: 2, gossip: {vote: false, join: [other.example:7946]}}"), nil)
+	install(t, read(t, "config: {gossip: {vote: false, join: [other.example:7946]}}"), nil)
 }
 
 // A node's name and its cluster's have at most 64 letters. Long ones of a namespace are cut, and differ all the same.

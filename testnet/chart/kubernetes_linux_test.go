@@ -254,16 +254,13 @@ func TestKubernetesUpgradesFromARelease(t *testing.T) {
 	r.chart, r.image = oldChart, oldImage
 	r.serveCustomers()
 	r.deploy(3, 0)
-	pods := r.pods(3)
 
-	r.chart = chart
-	r.deploy(3, 0)
-	if r.pods(3) != pods {
-		t.Error("an upgrade of the chart alone has restarted pods")
-	}
-	r.image = newImage
-	r.deploy(3, 0)
-	r.deploy(3, 3)
+	r.chart, r.image = chart, newImage
+	r.refuses(3, 0, "set config.api.require_token")
+	r.config += ", api: {require_token: false}"
+	_, err := r.helm(3, 0)
+	r.must(err)
+	r.settle(3, 3)
 	r.config += ", legacy_headers: true" // restarts the pods
 	r.deploy(3, 3)
 }
@@ -279,7 +276,7 @@ func TestKubernetesAppliesTemplatesWithTLS(t *testing.T) {
 		kubectl create secret tls edge-tls --cert edge.crt --key api.key
 		kubectl create secret generic edge-keys --from-literal GOSSIP_KEY=$($1 keygen) --from-literal OPENCLAW_API_TOKEN=$(openssl rand -hex 32)`, binary)
 	apply := func(config string) error {
-		_, err := r.try(`echo "{image: $3, secret: edge-keys, files: edge-tls, config: {tls: {cert: tls.crt, key: tls.key}, $2}}" >values.yaml
+		_, err := r.try(`echo "{image: $3, secret: edge-keys, files: edge-tls, config: {api: {require_token: true}, tls: {cert: tls.crt, key: tls.key}, $2}}" >values.yaml
 			helm template openclaw $1 -f values.yaml -s templates/check.yaml | kubectl apply -f - -o name | grep ^job >job
 			kubectl wait --for condition=complete --timeout 20s $(cat job)
 			helm template openclaw $1 -f values.yaml | kubectl apply -f -`, r.chart, config, newImage)

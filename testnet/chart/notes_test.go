@@ -12,24 +12,39 @@ import (
 	"helm.sh/helm/v3/pkg/engine"
 )
 
-// renderNotes returns what Helm prints for the values, or why it refuses them. The cluster has no
-// List, like a user without that right.
-func renderNotes(t *testing.T, text string, before objects) (string, error) {
+// renderFiles returns the chart's files for the values, or why Helm refuses them.
+func renderFiles(t *testing.T, text string, before objects) (map[string]string, error) {
 	t.Helper()
 	c := load(t)
 	all, err := values(c, read(t, text))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	files, err := engine.RenderWithClientProvider(c, all, cluster{before: before})
+	return engine.RenderWithClientProvider(c, all, cluster{before: before})
+}
+
+// renderNotes returns what Helm prints for the values, or why it refuses them.
+func renderNotes(t *testing.T, text string, before objects) (string, error) {
+	t.Helper()
+	files, err := renderFiles(t, text, before)
 	return files["openclaw-edge/templates/NOTES.txt"], err
 }
 
-func TestHelmWarnsOfAnEditedListThatALimitUses(t *testing.T) {
+// asksForVersion reports whether Helm refuses the values because of their version.
+func asksForVersion(t *testing.T, text string, before objects) bool {
+	t.Helper()
+	_, err := renderFiles(t, text, before)
+	if err != nil && !strings.Contains(err.Error(), "config.version is not higher") {
+		t.Fatal(err)
+	}
+	return err != nil
+}
+
+func TestHelmRefusesAnEditedListThatALimitUses(t *testing.T) {
 	const lists = `networks: {inline: [192.0.2.1], long: {addresses: 192.0.2.2}, file: {file: /etc/openclaw-edge/a.txt}, outer: [192.0.2.4, file]}`
 	for _, c := range []struct {
 		limit, old, edited string
-		warns              bool
+		isRefused          bool
 	}{
 		{"exempt: inline", "192.0.2.1", "192.0.2.9", true},
 		{"exempt: ['::1', long]", "192.0.2.2", "192.0.2.9", true},
@@ -42,33 +57,32 @@ func TestHelmWarnsOfAnEditedListThatALimitUses(t *testing.T) {
 	} {
 		text := fmt.Sprintf("{networkFiles: {a.txt: 192.0.2.3}, config: {version: 1, trusted_proxies: [file], %s, "+
 			"limits: [{name: a, key: {ip: true}, capacity: 1, refill_rate: 1, %s}]}}", lists, c.limit)
-		notes, err := renderNotes(t, strings.Replace(text, c.old, c.edited, 1), install(t, read(t, text), nil))
-		if err != nil || strings.Contains(notes, "config.version is not higher") != c.warns {
-			t.Errorf("%+v: %v\n%s", c, err, notes)
+		if got := asksForVersion(t, strings.Replace(text, c.old, c.edited, 1), install(t, read(t, text), nil)); got != c.isRefused {
+			t.Errorf("%+v: refused: %v", c, got)
 		}
 	}
 }
 
-func TestTheWarningLastsUntilTheEditIsUndoneOrHasAVersion(t *testing.T) {
-	var before objects
-	for i, step := range []struct {
+// The chart of 270fc67 installed such an edit, and the pods ignored it.
+func TestAnIgnoredEditMustBeUndoneOrGetAVersion(t *testing.T) {
+	const limits = "config: {version: %d, limits: [{name: a, capacity: %d, refill_rate: 1}]}"
+	before := install(t, read(t, fmt.Sprintf(limits, 2, 1)), nil)
+	before.config().Data = install(t, read(t, fmt.Sprintf(limits, 2, 9)), nil).config().Data
+	for _, c := range []struct {
 		version, capacity int
-		warns             bool
-	}{{2, 1, false}, {2, 9, true}, {2, 9, true}, {2, 1, false}, {1, 9, true}, {2, 9, true}, {3, 9, false}, {3, 9, false}} {
-		text := fmt.Sprintf("config: {version: %d, limits: [{name: a, capacity: %d, refill_rate: 1}]}", step.version, step.capacity)
-		notes, err := renderNotes(t, text, before)
-		if err != nil || strings.Contains(notes, "WARNING") != step.warns || strings.Contains(notes, "Set it to 3") != step.warns {
-			t.Errorf("step %d: %v\n%s", i, err, notes)
+		isRefused         bool
+	}{{2, 1, false}, {2, 9, true}, {1, 9, true}, {3, 9, false}} {
+		if got := asksForVersion(t, fmt.Sprintf(limits, c.version, c.capacity), before); got != c.isRefused {
+			t.Errorf("%+v: refused: %v", c, got)
 		}
-		before = install(t, read(t, text), before)
 	}
 }
 
-func TestHelmWarnsASinglePodOnlyIfOtherRegionsKeepTheLimits(t *testing.T) {
+func TestASinglePodNeedsAVersionOnlyIfOtherRegionsKeepTheLimits(t *testing.T) {
 	for join, want := range map[string]bool{"[]": false, "[other.example:7946]": true} {
-		notes, err := renderNotes(t, "{replicas: 1, config: {gossip: {join: "+join+"}, limits: [{name: mine}]}}", install(t, nil, nil))
-		if err != nil || strings.Contains(notes, "config.version is not higher") != want {
-			t.Errorf("%s: %v\n%s", join, err, notes)
+		text := "{replicas: 1, config: {gossip: {voters: 3, join: " + join + "}, limits: [{name: mine}]}}"
+		if got := asksForVersion(t, text, install(t, read(t, "replicas: 1"), nil)); got != want {
+			t.Errorf("%s: refused: %v", join, got)
 		}
 	}
 }
@@ -87,10 +101,7 @@ func TestHelmRefusesTheMemorySizesThatANodeRejects(t *testing.T) {
 	}
 }
 
-func TestOffNeedsNoQuotes(t *testing.T) {
-	if pod := install(t, read(t, "maxMemory: off"), nil).set().Spec.Template; strings.Contains(pod.String(), "OPENCLAW_MAX_MEMORY") {
-		t.Error(pod.Spec.Containers[0].Env)
-	}
+func TestMaxMemoryCannotBeOn(t *testing.T) {
 	if _, err := values(load(t), read(t, "maxMemory: on")); err == nil {
 		t.Error("on is accepted")
 	}

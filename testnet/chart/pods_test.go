@@ -56,14 +56,8 @@ func start(t *testing.T, o objects, files map[string]string, i int, ips []string
 	for name, value := range o.secret().Data {
 		p.env = append(p.env, name+"="+string(value))
 	}
-	var known []string
-	for _, e := range p.container.Env {
-		value := strings.NewReplacer(known...).Replace(e.Value)
-		if e.ValueFrom != nil {
-			value = fields[e.ValueFrom.FieldRef.FieldPath]
-		}
-		known = append(known, "$("+e.Name+")", value)
-		p.env = append(p.env, e.Name+"="+p.inside.Replace(value))
+	for _, v := range variables(p.container, fields) {
+		p.env = append(p.env, p.inside.Replace(v))
 	}
 
 	node := p.command(paths[0])
@@ -78,6 +72,20 @@ func start(t *testing.T, o objects, files map[string]string, i int, ips []string
 		}
 	})
 	return p
+}
+
+// variables returns a container's env as a kubelet expands it. fields are those of its pod.
+func variables(c core.Container, fields map[string]string) (env []string) {
+	var known []string
+	for _, e := range c.Env {
+		value := strings.NewReplacer(known...).Replace(e.Value)
+		if e.ValueFrom != nil {
+			value = fields[e.ValueFrom.FieldRef.FieldPath]
+		}
+		known = append(known, "$("+e.Name+")", value)
+		env = append(env, e.Name+"="+value)
+	}
+	return env
 }
 
 // certificate is one for the Service's name, and its own authority.

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/internal/released"
 )
 
-// production are the settings that the manual recommends. At this compatibility level,
-// gossip.voters follows replicas.
+// production are the settings that the manual recommends, and that the last release's chart needs
+// to set gossip.voters.
 const production = "--set=config.compatibility_level=2,config.api.require_token=true,resources.limits.memory=384Mi,maxMemory=auto"
 
 // install installs three pods with the production settings.

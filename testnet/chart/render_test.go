@@ -121,6 +121,14 @@ type cluster struct {
 	kind   string
 }
 
+// List allows only what Helm itself needs.
+func (c cluster) List(context.Context, meta.ListOptions) (*unstructured.UnstructuredList, error) {
+	if c.kind != "Secret" {
+		return nil, errors.NewForbidden(schema.GroupResource{Resource: c.kind}, "", nil)
+	}
+	return &unstructured.UnstructuredList{}, nil
+}
+
 func (c cluster) GetClientFor(_, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
 	c.kind = kind
 	return c, true, nil

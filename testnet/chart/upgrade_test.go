@@ -36,6 +36,7 @@ pod:
 	for name, both := range map[string][2]any{
 		"image":           {check.Spec.Containers[0].Image, node.Containers[0].Image},
 		"secret":          {check.Spec.Containers[0].EnvFrom, node.Containers[0].EnvFrom},
+		"variables":       {check.Spec.Containers[0].Env[1:], node.Containers[0].Env[1:]}, // all but the pod's name
 		"files":           {check.Spec.Volumes[0].Projected.Sources[1], node.Volumes[0].Projected.Sources[1]},
 		"pull secrets":    {check.Spec.ImagePullSecrets, node.ImagePullSecrets},
 		"user":            {check.Spec.SecurityContext, node.SecurityContext},
@@ -97,18 +98,17 @@ func TestOnlyFalseTurnsTheCheckOff(t *testing.T) {
 
 func TestHelmRefusesToLoseTheMajority(t *testing.T) {
 	// Each step is REPLICAS/VOTERS, and a letter: i for another image, j for other regions, f for
-	// checks.majority: false. With L for VOTERS, compatibility level 2 supplies them.
+	// checks.majority: false. With L for VOTERS, the chart supplies them.
 	for steps, refusal := range map[string]string{
 		"3/3 5/5 5/3 3/3 3/1 1/1 5/5": "",
 		"5/5 3/3 2/2":                 "",
 		"5/5 0/5 3/3":                 "",
 		"5/5 0/1 0/1 3/3":             "",
 		"1/1 0/1 1/1":                 "",
-		"3/0 1/0 0/0 1/0":             "",
 		"5/5 5/3 3/3i":                "",
 		"3/9j 0/6j 3/9j":              "",
 		"3/6j 3/4j 2/4j 1/4j":         "",
-		"3/0 5/L 3/L 3/1 1/L":         "",
+		"3/L 5/L 3/L 3/1 1/L":         "",
 		"5/L 0/L 0/L 3/L":             "",
 		"3/L 1/L":                     "First lower config.gossip.voters",
 		"5/L 3/Li":                    "First upgrade with 5 replicas",
@@ -116,7 +116,7 @@ func TestHelmRefusesToLoseTheMajority(t *testing.T) {
 		"3/L 3/Lj":                    "Set config.gossip.voters to the number of pods in all regions",
 		"3/3 1/1f":                    "",
 		"3/3 1/1":                     "First lower config.gossip.voters",
-		"3/3 1/0":                     "First lower config.gossip.voters",
+		"3/3 1/L":                     "First lower config.gossip.voters",
 		"4/4 2/2":                     "First lower config.gossip.voters",
 		"5/5 3/5 2/5":                 "First lower config.gossip.voters",
 		"3/6j 0/3j":                   "First lower config.gossip.voters",
@@ -152,29 +152,66 @@ func stepValues(step string) string {
 	case "f":
 		rest = "checks: {majority: false}"
 	}
-	level := ""
-	switch step[2] {
-	case '0':
-	case 'L':
-		level = "compatibility_level: 2, "
-	default:
+	if step[2] != 'L' {
 		gossip += "voters: " + step[2:3]
 	}
-	return fmt.Sprintf("{replicas: %c, config: {%sgossip: {%s}}, %s}", step[0], level, gossip, rest)
+	return fmt.Sprintf("{replicas: %c, config: {gossip: {%s}}, %s}", step[0], gossip, rest)
 }
 
-func TestHelmWarnsOfNewLimitsWithoutANewVersion(t *testing.T) {
-	const limits = "limits: [{name: mine, key: ip, capacity: 1, refill_rate: 1}]"
-	before := install(t, nil, nil)
-	for config, want := range map[string]bool{limits: true, "version: 2, " + limits: false, "gossip: {voters: 3}": false} {
+// The chart requires the token wherever that cannot reject a caller that is served today.
+// Otherwise, it asks.
+func TestNoUpgradeChangesWhoNeedsTheToken(t *testing.T) {
+	const asks = "set config.api.require_token"
+	with := func(line string) objects {
+		o := install(t, nil, nil)
+		o.config().Data["edge.yaml"] = strings.Replace(o.config().Data["edge.yaml"], "require_token: true", line, 1)
+		return o
+	}
+	for name, c := range map[string]struct {
+		before   objects
+		unstated string
+	}{
+		"a new installation":    {nil, "require_token: true"},
+		"pods that require it":  {with("require_token: true"), "require_token: true"},
+		"pods that do not":      {with("require_token: false"), asks},
+		"pods that did not say": {with(""), asks},
+	} {
+		for stated, want := range map[string]string{"null": c.unstated, "true": "require_token: true", "false": "require_token: false"} {
+			files, err := renderFiles(t, "config: {api: {require_token: "+stated+"}}", c.before)
+			if got := fmt.Sprint(files["openclaw-edge/templates/config.yaml"], err); !strings.Contains(got, want) {
+				t.Errorf("%s, with %s: want %q in\n%s", name, stated, want, got)
+			}
+		}
+	}
+}
+
+// helm template cannot tell an installation from an upgrade.
+func TestHelmTemplateAsksForWhatItCannotLookUp(t *testing.T) {
+	for text, want := range map[string]string{
+		"{secret: mine, config: {api: {require_token: false}}}":                                  "<nil>",
+		"{secret: mine, replicas: 0, config: {api: {require_token: true}, gossip: {voters: 3}}}": "<nil>",
+		"{secret: mine, replicas: 0, config: {api: {require_token: true}}}":                      "set config.gossip.voters",
+		"{secret: mine, config: {compatibility_level: 1, api: {require_token: true}}}":           "can only be 2",
+		"{secret: mine}":                         "set config.api.require_token",
+		"{config: {api: {require_token: true}}}": "set secret",
+	} {
 		c := load(t)
-		next, err := values(c, read(t, "config: {"+config+"}"))
+		all, err := values(c, read(t, text))
 		if err != nil {
 			t.Fatal(err)
 		}
-		files, err := engine.RenderWithClientProvider(c, next, cluster{before: before})
-		if notes := files["openclaw-edge/templates/NOTES.txt"]; err != nil || strings.Contains(notes, "Set it to 2,") != want {
-			t.Errorf("%s: %v\n%s", config, err, notes)
+		if _, err := engine.Render(c, all); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestHelmRefusesNewLimitsWithoutANewVersion(t *testing.T) {
+	const limits = "limits: [{name: mine, key: ip, capacity: 1, refill_rate: 1}]"
+	before := install(t, nil, nil)
+	for config, want := range map[string]string{limits: "Set it to 2", "version: 2, " + limits: "<nil>", "gossip: {voters: 3}": "<nil>"} {
+		if _, err := renderFiles(t, "config: {"+config+"}", before); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", config, err, want)
 		}
 	}
 }

@@ -4,7 +4,6 @@ fullnameOverride: "" # base name of all objects; default: RELEASE-edge. Changing
 
 # The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:
-  # compatibility_level: 2   # recommended: reject common mistakes, and take gossip.voters from replicas
   version: 1 # increase with every change to the limits or their address lists
   region: default
   # cluster: default.openclaw   # default: NAMESPACE.RELEASE. It must be the same in all regions
@@ -15,13 +14,15 @@ config:
   # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; add audience, and see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
-    # voters: 3   # the number of pods in all regions; default at compatibility level 2: replicas
+    # voters: 3   # the number of pods in all regions; required with join, and otherwise replicas by default
     keys: ["${GOSSIP_KEY}"]
     forget_after: 1h # remove members that have been unreachable for this long
-  api: {token_env: OPENCLAW_API_TOKEN}
+  api:
+    token_env: OPENCLAW_API_TOKEN
+    # require_token: true   # the default of a new installation. Required with `helm template`, and to upgrade pods that serve callers without the token
 
 # Name of a Secret with the environment variables that the config refers to. If empty, the chart generates one and keeps it across upgrades.
-# Set this if you apply the output of `helm template`, as Argo CD does. Otherwise every run generates a new gossip key and splits the cluster.
+# Required with `helm template` and Argo CD, which cannot read the generated one.
 secret: ""
 
 # Name of a Secret with a TLS certificate. Its files are mounted next to the config, which can refer to them: `tls: {cert: tls.crt, key: tls.key}`.
@@ -40,14 +41,15 @@ redis:
 
 # Checks that stop an upgrade before it changes anything.
 checks:
-  config: true # run `openclaw-edge check` on the new config with the new image, in a Job
+  config: true # run `openclaw-edge check` on the new config with the new image and the pods' variables, in a Job
   majority: true # refuse a change of replicas that would lose the majority of config.gossip.voters
 
 resources:
   requests: {cpu: 100m, memory: 256Mi} # enough for 400,000 token buckets; request 550 MB per million
 
-# Memory that a node stays below, by closing flooded limits: a size of 64Mi or more, auto for resources.limits.memory, or off. Allow 50% more than the request. Empty: off.
-maxMemory: ""
+# Memory that a node stays below, by closing flooded limits: a size of 64Mi or more, auto for resources.limits.memory, or off. Allow 50% more than the request.
+# Without a memory limit, auto means the whole machine.
+maxMemory: auto
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:

@@ -28,34 +28,58 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 $(POD_NAME).{{ $region }}
 {{- end }}
 
-{{- /* config is the nodes' config file: .Values.config plus the cluster name, the voters and the pods' join addresses. The Service lists only pods that
+{{- /* config is the nodes' config file: .Values.config plus what the chart knows, such as the pods' join addresses. The Service lists only pods that
 have an IP address. Without their names, one that starts first with a new volume would take itself for the whole cluster. */}}
 {{- define "openclaw-edge.internal.config" -}}
 {{- $config := deepCopy .Values.config -}}
 {{- $gossip := $config.gossip | default dict -}}
+{{- $api := $config.api | default dict -}}
 {{- $name := include "openclaw-edge.internal.name" . -}}
 {{- $join := list (printf "%s-pods:7946" $name) -}}
 {{- range until (min 7 .Values.replicas | int) }}{{ $join = append $join (printf "%s-%d.%s-pods:7946" $name . $name) }}{{ end -}}
 {{- $isVoter := ne (toString $gossip.vote | lower) "false" -}}
-{{- if and (ge (int $config.compatibility_level) 2) $isVoter (kindIs "invalid" $gossip.voters) -}}
-{{- $_ := unset $gossip "voters" -}}
-{{- with include "openclaw-edge.internal.voters" . }}{{ $_ := set $gossip "voters" (int .) }}{{ end -}}
+{{- if and $isVoter (kindIs "invalid" $gossip.voters) -}}
+{{- $_ := set $gossip "voters" (include "openclaw-edge.internal.voters" . | int) -}}
 {{- end -}}
+{{- if kindIs "invalid" $api.require_token -}}
+{{- $_ := set $config "api" (set $api "require_token" (include "openclaw-edge.internal.requireToken" . | eq "true")) -}}
+{{- end -}}
+{{- if ne (toString ($config.compatibility_level | default 2)) "2" -}}
+{{- fail "config.compatibility_level can only be 2. Remove it, and see cmd/openclaw-edge/docs/changelog.md" -}}
+{{- end -}}
+{{- /* Without the level, an image of 270fc67 would tolerate mistakes after a rollback. */}}
+{{- $_ := set $config "compatibility_level" 2 -}}
 {{- $_ := set $config "gossip" (set $gossip "join" (concat $join ($gossip.join | default list))) -}}
 {{- toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .))) -}}
 {{- end }}
 
-{{- /* voters is the default of gossip.voters at compatibility level 2. With no replicas, it stays as it was, so that the pods keep their votes as they
-stop. `helm template` cannot look that up and leaves it empty, which has the same effect: a pod rejects that file. */}}
+{{- /* installed is the config file that the pods have before this upgrade, or empty. */}}
+{{- define "openclaw-edge.internal.installed" -}}
+{{- get ((lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .)).data | default dict) "edge.yaml" -}}
+{{- end }}
+
+{{- /* seesCluster is empty under `helm template`, whose lookups find nothing. A real list is an object even if it has no items, and Helm itself needs
+the right to list Secrets. */}}
+{{- define "openclaw-edge.internal.seesCluster" -}}
+{{- if or (include "openclaw-edge.internal.installed" .) (lookup "v1" "Secret" .Release.Namespace "") }}true{{ end -}}
+{{- end }}
+
+{{- /* requireToken is the default of api.require_token: true, unless there may be pods that serve callers without the token. */}}
+{{- define "openclaw-edge.internal.requireToken" -}}
+{{- $installed := include "openclaw-edge.internal.installed" . | fromYaml -}}
+{{- $isNew := and (not $installed) (include "openclaw-edge.internal.seesCluster" .) -}}
+{{- if not (or $isNew (eq (toString ($installed.api).require_token | lower) "true")) -}}
+{{- fail "set config.api.require_token. Use true for a new installation, or if all callers send the API token. Use false to keep serving callers without it, which lets anyone who reaches the Service spend credits. See cmd/openclaw-edge/docs/operations/kubernetes.md" -}}
+{{- end -}}
+true
+{{- end }}
+
+{{- /* voters is the default of gossip.voters. With no replicas, it stays as it was, so that the pods keep their votes as they stop. */}}
 {{- define "openclaw-edge.internal.voters" -}}
 {{- if (.Values.config.gossip).join -}}
 {{- fail "config.gossip.join lists other nodes, so replicas is not the size of the cluster. Set config.gossip.voters to the number of pods in all regions" -}}
-{{- else if int .Values.replicas -}}
-{{- int .Values.replicas -}}
-{{- else -}}
-{{- $before := get ((lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .)).data | default dict) "edge.yaml" | fromYaml -}}
-{{- ($before.gossip).voters | default "" -}}
 {{- end -}}
+{{- or (int .Values.replicas) ((include "openclaw-edge.internal.installed" . | fromYaml).gossip).voters (fail "replicas is 0, so set config.gossip.voters to the number of pods that the cluster has when it runs") -}}
 {{- end }}
 
 {{- /* lists is the content of the address lists among .names, and of those that they include. */}}
@@ -69,25 +93,24 @@ stop. `helm template` cannot look that up and leaves it empty, which has the sam
 {{- end -}}
 {{- end }}
 
-{{- /* newLimits is the checksum of the limits in the values. */}}
-{{- define "openclaw-edge.internal.newLimits" -}}
-{{- include "openclaw-edge.internal.replicated" (dict "config" (include "openclaw-edge.internal.config" . | fromYaml) "files" .Values.networkFiles) | sha256sum -}}
-{{- end }}
-
-{{- /* activeLimits is the version and the checksum of the limits that the pods will have. The ConfigMap keeps it, as its data may have been ignored. */}}
-{{- define "openclaw-edge.internal.activeLimits" -}}
+{{- /* limits is the version and the checksum of the limits in the values. It fails if they have changed without a higher version, because the pods
+would ignore them. The ConfigMap keeps the result, as the pods may have ignored its data under an earlier chart. */}}
+{{- define "openclaw-edge.internal.limits" -}}
 {{- $map := lookup "v1" "ConfigMap" .Release.Namespace (include "openclaw-edge.internal.name" .) -}}
 {{- $files := $map.data | default dict -}}
 {{- $before := get $files "edge.yaml" | fromYaml -}}
 {{- $previous := printf "%d %s" (int64 $before.version) (include "openclaw-edge.internal.replicated" (dict "config" $before "files" $files) | sha256sum) -}}
-{{- $active := dig "metadata" "annotations" "openclaw-edge/limits" $previous $map -}}
+{{- $active := dig "metadata" "annotations" "openclaw-edge/limits" $previous $map | splitList " " -}}
 {{- $version := int64 .Values.config.version -}}
+{{- $checksum := include "openclaw-edge.internal.replicated" (dict "config" (toYaml .Values.config | fromYaml) "files" .Values.networkFiles) | sha256sum -}}
 {{- $hasPeers := or (gt (int .Values.replicas) 1) (.Values.config.gossip).join -}}
-{{- if and $before $hasPeers (le $version (splitList " " $active | first | int64)) -}}
-{{- $active -}}
-{{- else -}}
-{{- $version }} {{ include "openclaw-edge.internal.newLimits" . -}}
+{{- if and $before $hasPeers (le $version (first $active | int64)) -}}
+{{- if ne $checksum (last $active) -}}
+{{- fail (printf "the limits or their address lists have changed, but config.version is not higher. Set it to %d" (first $active | add1)) -}}
 {{- end -}}
+{{- $version = first $active -}}
+{{- end -}}
+{{- $version }} {{ $checksum -}}
 {{- end }}
 
 {{- /* replicated is what a running cluster takes only from a higher version: the limits of .config, and the address lists that they name. */}}

@@ -9,7 +9,7 @@ A pod that stops keeps its vote unless gossip.voters others keep running, and it
 {{- $name := include "openclaw-edge.internal.name" .root }}
 {{- $set := lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name }}
 {{- $annotations := ($set.metadata).annotations | default dict }}
-{{- $config := get ((lookup "v1" "ConfigMap" .root.Release.Namespace $name).data | default dict) "edge.yaml" | fromYaml }}
+{{- $config := include "openclaw-edge.internal.installed" .root | fromYaml }}
 {{- $voters := int ($config.gossip).voters }}
 {{- $before := int ($set.spec).replicas }}
 {{- $after := int .root.Values.replicas }}

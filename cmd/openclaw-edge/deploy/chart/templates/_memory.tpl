@@ -1,6 +1,6 @@
-{{- /* maxMemory is the nodes' --max-memory, or empty. It fails for a size with which they would not start. YAML reads off as false. */}}
+{{- /* maxMemory is the nodes' --max-memory. It fails for a size with which they would not start. YAML reads off as false. */}}
 {{- define "openclaw-edge.internal.maxMemory" -}}
-{{- with .Values.maxMemory -}}
+{{- with ternary "off" (.Values.maxMemory | default "auto") (kindIs "bool" .Values.maxMemory) -}}
 {{- $bytes := include "openclaw-edge.internal.bytes" . | float64 -}}
 {{- if and (not (has . (list "auto" "off"))) (or (lt $bytes 67108864.0) (ge $bytes 9223372036854775808.0)) -}}
 {{- fail (printf "maxMemory is %s, but a node needs at least 64Mi, and less than 8388608Ti. Use a size such as 512Mi, auto, or off" .) -}}

@@ -1,5 +1,5 @@
 {{- /*
-A running node ignores an invalid file, and then fails at its next start. So a Job checks the new file with the new image before an upgrade.
+A running node ignores an invalid file, and then fails at its next start. So a Job checks the new file with the new image and the pods' variables before an upgrade.
 The value checks can be missing: `helm upgrade --reuse-values` never adds a default.
 */}}
 {{- if ne (toString (.Values.checks).config) "false" }}
@@ -76,15 +76,18 @@ spec:
       image: {{ quote $container.image }}
       args: [check, /etc/openclaw-edge/edge.yaml]
       terminationMessagePolicy: FallbackToLogsOnError
-      {{- if .Values.secret }}
-      envFrom: {{ toJson $container.envFrom }}
-      {{- else }}
-      {{- /* The generated Secret does not exist yet if Argo CD runs this before its first sync, or if the last revision had its own. */}}
-      envFrom: [{secretRef: {name: {{ include "openclaw-edge.internal.name" . | quote }}, optional: true}}]
-      env:
-        - {name: GOSSIP_KEY, value: {{ b64enc "a placeholder for the check only" }}}
-        - {name: OPENCLAW_API_TOKEN, value: a-placeholder-for-the-check-only}
+      {{- /* The Job's own pod name would make too long a node name. */}}
+      {{- $env := prepend (rest $container.env) (dict "name" "POD_NAME" "value" (printf "%s-0" (include "openclaw-edge.internal.name" .))) }}
+      {{- if not .Values.secret }}
+      {{- /* The generated Secret does not exist yet if the last revision had its own. */}}
+      {{- $_ := set (first $container.envFrom).secretRef "optional" true }}
+      {{- $secret := (lookup "v1" "Secret" .Release.Namespace (include "openclaw-edge.internal.name" .)).data | default dict }}
+      {{- range $name := list "GOSSIP_KEY" "OPENCLAW_API_TOKEN" }}
+      {{- if not (hasKey $secret $name) }}{{ $env = append $env (dict "name" $name "value" (b64enc "a placeholder for the check only")) }}{{ end }}
       {{- end }}
+      {{- end }}
+      env: {{ toJson $env }}
+      envFrom: {{ toJson $container.envFrom }}
       resources: # a ResourceQuota may require all four
         requests: {cpu: 100m, memory: 256Mi}
         limits: {cpu: 100m, memory: 256Mi}

@@ -31,10 +31,11 @@ spec:
 {{- /* template is the StatefulSet's pod template. Any change to it restarts the pods. */}}
 {{- define "openclaw-edge.internal.template" -}}
 {{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. So are the names of the pods. */}}
-{{- $lasting := omit (include "openclaw-edge.internal.config" (dict "Values" (set (deepCopy .Values) "replicas" 0) "Release" .Release "Chart" .Chart) | fromYaml) "compatibility_level" "version" "limits" "keys" "groups" "plans" "envoy" "networks" }}
+{{- $lasting := omit (include "openclaw-edge.internal.config" . | fromYaml) "compatibility_level" "version" "limits" "keys" "groups" "plans" "envoy" "networks" }}
 {{- with include "openclaw-edge.internal.lists" (dict "names" $lasting.trusted_proxies "lists" (.Values.config.networks | default dict) "files" (.Values.networkFiles | default dict)) }}
 {{- $_ := set $lasting "networks" . }}
 {{- end }}
+{{- $_ := set $lasting.gossip "join" (prepend ((.Values.config.gossip).join | default list) (first $lasting.gossip.join)) }}
 {{- $_ := unset $lasting.gossip "voters" -}}
 metadata:
   labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
@@ -99,10 +100,8 @@ containers:
         value: /etc/openclaw-edge/edge.yaml
       - name: OPENCLAW_DATA_DIR
         value: /var/lib/openclaw-edge
-      {{- with include "openclaw-edge.internal.maxMemory" . }}
       - name: OPENCLAW_MAX_MEMORY
-        value: {{ quote . }}
-      {{- end }}
+        value: {{ include "openclaw-edge.internal.maxMemory" . | quote }}
       {{- with include "openclaw-edge.internal.redisPort" . }}
       - name: OPENCLAW_REDIS
         value: ":{{ . }}"
