@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -99,6 +100,40 @@ func (g *generator) configOf(n node) (text string, exists bool) {
 	_, exists = g.dir.read(n.file(configFile))
 	text, _ = g.relist(g.dir.readText(n.file(configFile)), joinList, voterCount)
 	return text, exists
+}
+
+// checkStart fails if this release would not start with the config and a node's listeners. That
+// includes a config without edits, which an earlier release may have accepted. It reads the disk,
+// where a copy can lack a file that this run restores, so one valid copy is enough.
+func (g *generator) checkStart() error {
+	var first error
+	for _, n := range g.Nodes {
+		name := n.file(configFile)
+		if g.dir.isWritten(name) {
+			continue
+		}
+		c, _, err := config.ReadWithoutSecrets(g.dir.path(name))
+		if err == nil {
+			return g.checkListeners(c)
+		}
+		first = cmp.Or(first, fmt.Errorf("%w\nCorrect %s, and run init again", err, g.dir.path(name)))
+	}
+	return first
+}
+
+func (g *generator) checkListeners(c config.Config) error {
+	c.Join = nil // variables can change the gossip settings, which the machines check
+	for _, n := range g.Nodes {
+		variables := g.dir.readText(n.file(environmentFile))
+		own := c
+		own.HTTP = cmp.Or(value(variables, "OPENCLAW_HTTP"), c.HTTP)
+		own.GRPC = cmp.Or(value(variables, "OPENCLAW_GRPC"), c.GRPC)
+		own.Redis = value(variables, "OPENCLAW_REDIS")
+		if err := own.Check(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // editedConfigs returns the distinct edited configs, and fails if one is invalid or harmful.

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Makes the machines run the files of this directory, one machine at a time, and stops at the first
-# failure. openclaw-edge init writes this script. It is safe to repeat.
+# Makes the machines run the files of this directory. It changes none until all have accepted them,
+# then one at a time, and stops at the first failure. openclaw-edge init writes this script. It is
+# safe to repeat.
 #
 #   deploy.sh [--user NAME] [--skip HOST]... [--no-stop] [--overwrite | --force]
 #
@@ -25,14 +26,17 @@ remote() {
 	shift
 	ssh "$login" $sudo "$@" </dev/null
 }
-# apply HOST ACTION [SUBDIRECTORY TARGET RSYNC_FLAG]
-apply() {
-	echo "== $1"
+# run HOST ACTION [SUBDIRECTORY TARGET RSYNC_FLAG]
+run() {
 	staging=${4-/etc/openclaw-edge}/.new
 	case $1 in *:*) address="[$1]" ;; *) address=$1 ;; esac
 	rsync -cL ${5-} ${sudo:+"--rsync-path=sudo rsync"} "./${3-$1}"/* "$user@$address:$staging/" </dev/null ||
 		fail "cannot copy to $1. Correct that, and run it again. To go on without that machine, add --skip $1"
-	remote "$1" sh "$staging/install.sh" "$2" $override || fail "stopped at $1. Correct that, and run it again"
+	remote "$1" sh "$staging/install.sh" "$2" $override
+}
+apply() {
+	echo "== $1"
+	run "$@" || fail "stopped at $1. Correct that, and run it again"
 }
 without() { for host in $2; do has "$1" "$host" || echo "$host"; done; }
 checksum() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
@@ -69,6 +73,14 @@ echo "$digests" | while read -r digest file; do
 done
 nodes=$(without "$skipped" "$nodes")
 removed=$(for host in $(without "$skipped" "$removed"); do cmp -s "./$host/install.sh" "./$host/.stopped" || echo "$host"; done)
+
+failed=
+for host in $nodes; do
+	if said=$(run "$host" check 2>&1); then continue; fi
+	printf '== %s\n%s\n' "$host" "$said" >&2
+	failed="$failed $host"
+done
+[ -z "$failed" ] || fail "no machine was changed, because the check has failed on$failed. Correct that, and run it again"
 
 # Removed nodes must meet their successors. Members that are not ready come next, because no other
 # one may restart without them.

@@ -124,3 +124,20 @@ func TestACallersTokenThatNodesRejectWarns(t *testing.T) {
 		put(t, name, before[name])
 	}
 }
+
+func TestAConfigThatOnlyAnEarlierReleaseAcceptsMustBeCorrected(t *testing.T) {
+	for _, c := range []struct{ valid, rejected, message string }{
+		{"refill_rate: 10/m", "refill_rate: 10/ms", "10/ms"},
+		{"TOKEN, require_token: true}", "TOKEN}", "api.require_token"},
+	} {
+		create(t, Options{Nodes: three})
+		valid := tree(t)["a/edge.yaml"]
+		for _, name := range []string{"a/edge.yaml", "b/edge.yaml", "c/edge.yaml", stateFile} { // as that release has left them
+			edit(t, name, c.valid, c.rejected)
+		}
+		refuses(t, Options{}, c.message)
+		put(t, "b/edge.yaml", strings.Replace(valid, "version: 1", "version: 2", 1))
+		run(t, Options{})
+		formCluster(t, "a", "b", "c")
+	}
+}

@@ -2,12 +2,13 @@
 # Makes this machine run the files beside this script. openclaw-edge init writes it, and deploy.sh
 # copies and runs it. It is safe to repeat.
 #
-#   sh /etc/openclaw-edge/.new/install.sh start|reload|restart|stop [overwrite|force]
+#   sh /etc/openclaw-edge/.new/install.sh check|start|reload|restart|stop [overwrite|force]
 #   sh /etc/prometheus/.new/install.sh alerts [overwrite|force]
 #
-# start starts, reloads or restarts the node, whichever it needs. reload starts no node, restart
-# always restarts it, and stop is for a removed one. overwrite also replaces a file that was edited
-# on this machine, and force overrides every check. Replaced files are kept in .replaced.
+# check only validates the files. start starts, reloads or restarts the node, whichever it needs.
+# reload starts no node, restart always restarts it, and stop is for a removed one. overwrite also
+# replaces a file that was edited on this machine, and force overrides every check. Replaced files
+# are kept in .replaced.
 set -efu
 IFS='
 '
@@ -84,6 +85,11 @@ check_origin() {
 		! has "$outdated" "$(version "$etc" "$file")" || refuse "this machine has missed a change of $file. Run deploy.sh."
 		is_ours "$file" || say "warning: $etc/$file differs from the directory's, which new nodes get; copy it back" >&2
 	done
+}
+
+check_files() {
+	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
+	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
 }
 
 # New keys must not cost this node a peer, unless more peers accept them than the old ones. If no
@@ -263,9 +269,9 @@ flock -n 9 || fail "another deployment is running on this machine; repeat this o
 trap 'rm -rf "$etc/.new"' EXIT
 kept=$(grep -s . "$etc/.restart") || kept=$etc/.replaced/$(date -u +%Y%m%dT%H%M%SZ)-$$
 case $action in
-start | reload | restart | stop) group=openclaw-edge marker=environment ;;
+check | start | reload | restart | stop) group=openclaw-edge marker=environment ;;
 alerts) group=prometheus marker=secrets/openclaw_admin_token ;;
-*) fail "the action must be start, reload, restart, stop or alerts" ;;
+*) fail "the action must be check, start, reload, restart, stop or alerts" ;;
 esac
 case $override in '' | overwrite | force) ;; *) fail "only overwrite or force can follow the action" ;; esac
 [ "$action" != stop ] || [ "$remaining" ] || fail "this node belongs to the cluster; first pass --remove to openclaw-edge init"
@@ -280,7 +286,10 @@ if [ "$action" != alerts ] && { [ -e "$etc/$marker" ] || [ -e "$etc/$revision" ]
 fi
 check_origin
 
-if [ "$action" = alerts ]; then
+if [ "$action" = check ]; then
+	check_files
+	exit
+elif [ "$action" = alerts ]; then
 	install_files $changes
 	systemctl reload prometheus prometheus-alertmanager || systemctl restart prometheus prometheus-alertmanager
 elif [ "$remaining" ]; then
@@ -292,8 +301,7 @@ elif [ "$remaining" ]; then
 elif [ "$action" != start ] && [ ! -e "$etc/$marker" ]; then
 	say "nothing was installed, because this node has not started yet. Run deploy.sh."
 else
-	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
-	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
+	check_files
 	check_keys
 	rm -f "$etc/.removed"
 	if [ "$running" ]; then apply_to_running; else apply_to_stopped; fi

@@ -371,3 +371,41 @@ func TestDeployRejectsTyposAndEditsThatInitHasNotSeen(t *testing.T) {
 	edit(t, "b/edge.yaml", "version: 1", "version: 2")
 	contains(t, deploy(""), "b/edge.yaml has changed")
 }
+
+// Whichever machines reject the files, deploy.sh names all of them, and changes no machine.
+func TestDeployChangesNoMachineUnlessAllAcceptTheFiles(t *testing.T) {
+	m := newMachine(t)
+	create(t, Options{Nodes: three})
+	m.write("bin/rsync", "#!/bin/sh\n")
+	m.write("bin/ssh", `#!/bin/sh
+		case $4 in check) ! grep "${1#*@} rejects" $MACHINE/errors;; start) echo "$1" >>$MACHINE/log;; esac`)
+	for _, rejecting := range []string{"", "a", "c", "b c"} {
+		var errors []string
+		for host := range strings.FieldsSeq(rejecting) {
+			errors = append(errors, host+" rejects")
+		}
+		m.write("errors", strings.Join(errors, "\n"))
+		m.write("log", "")
+		cmd := exec.CommandContext(t.Context(), "prod/"+deployFile)
+		cmd.Env = []string{"MACHINE=" + m.root, "PATH=" + m.root + "/bin:" + os.Getenv("PATH")}
+		out, err := cmd.CombinedOutput()
+		contains(t, string(out), errors...)
+		if accepted := rejecting == ""; (err == nil) != accepted || (m.read("log") != "") != accepted {
+			t.Errorf("with errors on %q, deploy.sh has changed %q: %v\n%s", rejecting, m.read("log"), err, out)
+		}
+	}
+}
+
+func TestACheckInstallsNothing(t *testing.T) {
+	m, _ := started(t)
+	before := m.read("etc/[a-z]*")
+	edit(t, "a/edge.yaml", "version: 1", "version: 2")
+	run(t, Options{})
+	m.follow(only("edge.yaml", "check"), "", "", "")
+	edit(t, "a/edge.yaml", "version: 2", "version: 3 # unknown to this machine's release")
+	run(t, Options{})
+	m.follow(only("edge.yaml", "check"), "", "rejects the files", "")
+	if m.read("etc/[a-z]*") != before {
+		t.Error("a check has installed files")
+	}
+}

@@ -136,7 +136,7 @@ func plan(o Options, now time.Time) (*generator, error) {
 	g := &generator{options: o, dir: newDirectory(o.Dir), now: now, conflicts: map[string]bool{}, issuers: map[string]string{}}
 	steps := []func() error{
 		g.load, g.ignoreInGit, g.configs, g.environment, g.gossipKey, g.certificates,
-		g.namedFiles, g.monitoring, g.checkMonitoring, g.revise, g.scripts,
+		g.namedFiles, g.checkStart, g.monitoring, g.checkMonitoring, g.revise, g.scripts,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
