@@ -82,9 +82,13 @@ runuser -u openclaw-edge -- openclaw-edge check /etc/openclaw-edge/edge.yaml
 if runuser -u nobody -- ls /etc/openclaw-edge; then exit 1; fi
 
 grep "^compatibility_level: 2" /etc/openclaw-edge/edge.yaml
-sed -i /^compatibility_level/d /etc/openclaw-edge/edge.yaml # as an earlier release installed it
-dpkg -i new.deb
-if grep ^compatibility_level /etc/openclaw-edge/edge.yaml; then exit 1; fi
+
+before=$(stat -c %i /usr/bin/openclaw-edge)
+echo OPENCLAW_HTTP=0.0.0.0:8080 >/etc/openclaw-edge/environment
+if dpkg -i new.deb 2>refusal; then exit 1; fi
+grep require_token refusal
+test "$(stat -c %i /usr/bin/openclaw-edge) $(dpkg-query -Wf '${Status}' openclaw-edge)" = "$before install ok installed"
+rm /etc/openclaw-edge/environment
 
 (umask 077; openclaw-edge keygen >/etc/openclaw-edge/gossip.key)
 echo "gossip: {keys_file: gossip.key}" >>/etc/openclaw-edge/edge.yaml

@@ -27,8 +27,7 @@ for arch in ${architectures:-amd64 arm64}; do
 	CGO_ENABLED=0 GOOS=linux GOARCH=$arch sh notices.sh -tags=grpcnotrace .. >"$files/THIRD_PARTY_NOTICES.txt"
 	tar -C "$files" --owner=0 --group=0 -czf "$out/openclaw-edge_${version#v}_$arch.tar.gz" openclaw-edge \
 		openclaw-edge.service openclaw-edge-observe@.service edge.yaml THIRD_PARTY_NOTICES.txt manual
-	cp package/edge.yaml "$files/sample.yaml"
-	grep -v ^compatibility_level package/edge.yaml >"$files/edge.yaml" # see package/postinst
+	gzip -n <"$files/openclaw-edge" | base64 >>"$files/preinst"
 	for kind in deb rpm; do
 		(cd "$files" && ARCH=$arch VERSION=$version "$work/nfpm" package -f nfpm.yaml -p $kind -t "$out")
 	done

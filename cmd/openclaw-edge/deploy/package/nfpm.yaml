@@ -16,9 +16,7 @@ contents:
   - {src: THIRD_PARTY_NOTICES.txt, dst: /usr/share/licenses/openclaw-edge/THIRD_PARTY_NOTICES.txt, file_info: {mode: 0644}}
   # This directory holds secrets, so only root and the service can read it. New files inherit its group.
   - {dst: /etc/openclaw-edge, type: dir, file_info: {mode: 02750}}
-  - {dst: /usr/share/openclaw-edge, type: dir}
-  - {src: sample.yaml, dst: /usr/share/openclaw-edge/edge.yaml, file_info: {mode: 0644}}
   - {src: edge.yaml, dst: /etc/openclaw-edge/edge.yaml, type: config|noreplace, file_info: {mode: 0640}}
-scripts: {postinstall: postinst, preremove: prerm, postremove: postrm}
+scripts: {preinstall: preinst, postinstall: postinst, preremove: prerm, postremove: postrm}
 overrides:
-  rpm: {depends: [/usr/sbin/useradd]}
+  rpm: {depends: [/usr/sbin/useradd, coreutils, findutils, grep, gzip, sed]}

@@ -82,9 +82,11 @@ eventually logged 'not resolved within 60 s'
 echo 127.0.0.1 edge-1.example >>/etc/hosts
 eventually systemctl is-active openclaw-edge
 
-step an upgrade keeps the old process if the config, which a drop-in selects, is bad
+step an upgrade changes nothing if the config, which a drop-in selects, is bad
 configure other.yaml capacty
-dpkg -i /test/1/*.deb 2>&1 | grep 'keeps running'
+pid=$(show MainPID)
+dpkg -i /test/1/*.deb 2>&1 | grep capacty
+test "$(show MainPID) $(openclaw-edge version | cut -d+ -f1)" = "$pid openclaw-edge v1.0.2"
 serves 2
 
 step the service stays enabled until a purge
