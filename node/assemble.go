@@ -31,6 +31,7 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/rating"
@@ -152,7 +153,10 @@ func withDefaults(cfg config.Config) config.Config {
 func newNode(cfg config.Config, run uint32) *Node {
 	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg, run)}
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
-	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
+	n.refill = refill.New(refill.Config{
+		Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds)),
+		MaxInterpolation: 5 * limit.Tick, // ticks are late on a busy machine
+	})
 	n.life = newLifeCycle(n)
 	n.membership = new(membership.Service) // gossip needs its methods; New sets its fields
 	n.memory = memory.NewBudget(cfg.MaxMemory, n.measure)

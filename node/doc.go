@@ -48,7 +48,7 @@
 // Each bucket is guarded by the lock of its shard, which is never held across I/O or a channel operation. Ratings are guarded in the same
 // way, in a separate table. Reservations share one lock, which is acquired before a shard's lock, so that a reservation and its bucket
 // change together. The active limits are one immutable value that is replaced atomically. A take reads the refill clock as one atomic
-// integer, and does not read the system clock.
+// integer, and reads the system clock only for a bucket that fills within 160 ms.
 //
 // DESIGN.md in this directory follows a request through the code, and links to the design of each protocol.
 package node

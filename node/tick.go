@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -44,24 +45,14 @@ func (c *lifeCycle) refillLoop(ctx context.Context) {
 			c.tick(time.Now())
 		case <-tick.C:
 			c.tick(time.Now())
-			if now := c.step(); now != step {
-				step = now
-				tick.Reset(step)
-			}
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// step returns the current interval between ticks.
-func (c *lifeCycle) step() time.Duration {
-	n := c.node
-	if n.cfg.Tick > 0 {
-		return n.cfg.Tick
-	}
-	return n.TickEvery()
-}
+// step returns the interval between ticks.
+func (c *lifeCycle) step() time.Duration { return cmp.Or(c.node.cfg.Tick, limit.Tick) }
 
 // tick is one step of refillLoop. It advances the refill clock, completes the startup once the node
 // has its data, and runs the periodic work of the other parts.

@@ -84,7 +84,7 @@ type Config struct {
 	RoundRegion      time.Duration     // between frames to a peer in this region; less: fresher counts, more packets
 	RoundWAN         time.Duration     // the same, to other regions
 
-	Tick time.Duration // of the refill daemon, default 0: 5 to 20 ms, as the limits need it; more: coarser refill, less work
+	Tick time.Duration // of the refill daemon, default 0: 20 ms; more: coarser refill, less work
 
 	Persist Persist
 

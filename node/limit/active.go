@@ -12,10 +12,9 @@ import (
 // it as a whole. The zero value has no limits.
 type InForce struct {
 	Set       *crdt.Set
-	All       []*Limit      // sorted by Index
-	Plans     []string      // the names of the plans, sorted
-	Tick      time.Duration // the tick interval of the refill clock that these limits need
-	HasStrict bool          // at least one limit is strict
+	All       []*Limit // sorted by Index
+	Plans     []string // the names of the plans, sorted
+	HasStrict bool     // at least one limit is strict
 
 	byName map[string]*Limit
 	named  map[string][]*Limit // by limit or group name; each list is sorted by limit name
@@ -28,7 +27,7 @@ type InForce struct {
 // names that the Registry has indexed.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
-		Set: set, All: slices.Clone(limits), Tick: tickOf(set), steps: slices.Clone(old.steps),
+		Set: set, All: slices.Clone(limits), steps: slices.Clone(old.steps),
 		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, names: names,
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.Index, b.Index) })
@@ -89,49 +88,31 @@ func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 // less than this number.
 func (f *InForce) Names() int { return f.names }
 
-// The refill clock ticks only as often as the limits require, because each tick wakes an otherwise
-// idle node.
-const (
-	finestTick   = 5 * time.Millisecond
-	coarsestTick = 20 * time.Millisecond
-	ticksToFill  = 8 // minimum ticks to fill an empty bucket; refill beyond the capacity within one tick is lost
-)
-
-// ticksAhead is the number of ticks of refill that a take may spend in advance. The clock stands
-// still between ticks, so without this, a caller that has waited exactly as long as Retry-After
-// says could be denied again.
-const ticksAhead = 2
+// Tick is the interval at which the refill clock advances. Each tick wakes an otherwise idle node.
+const Tick = 20 * time.Millisecond
 
 // TwoTicks is a duration within which a node's refill clock is certain to tick.
-const TwoTicks = ticksAhead * coarsestTick
+const TwoTicks = 2 * Tick
 
-// tickOf returns the tick interval of the refill clock that a set of limits needs.
-func tickOf(set *crdt.Set) time.Duration {
-	tick := coarsestTick
-	for i := range set.Limits {
-		l := &set.Limits[i]
-		if l.Capacity > 0 {
-			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // without a rate, Time returns 100 years, which has no effect
-		}
-		if l.Backup != nil {
-			tick = min(tick, l.Backup.Rate.Time(l.Backup.Capacity)/ticksToFill)
-		}
+// ticksToFill is the least number of ticks in which a bucket may fill for ticks to be precise
+// enough: the refill of one tick beyond the capacity is lost.
+const ticksToFill = 8
+
+// bridgeTicks decides how a token bucket of the limit's capacity and rate gets the refill since the
+// last tick. Without it, a caller that has waited exactly as long as Retry-After says could be
+// denied again. A bucket that fills quickly interpolates. Any other may spend the refill of two
+// ticks in advance, but less than one token, which spares its takes the system clock.
+//
+// Short windows start on time, sliding windows must never be exceeded, and the clock of strict
+// limits advances with each decision, so these do neither.
+func (l *Limit) bridgeTicks() {
+	l.Early = 0
+	l.interpolates = false
+	switch {
+	case l.refillsPer() > 0 || l.Strict:
+	case l.Capacity > 0 && l.Rate.Time(l.Capacity) < ticksToFill*Tick: // without a rate, Time returns 100 years
+		l.interpolates = true
+	default:
+		l.Early = min(l.Rate.Fill(0, crdt.Instant(TwoTicks)), crdt.Token-1)
 	}
-	return max(tick, finestTick)
-}
-
-// early returns the value for the limit's Early field, the refill that a take may spend in advance.
-// It is 0 for a short window, which starts on time, and for sliding windows and strict limits,
-// which must never be exceeded.
-func (l *Limit) early(tick time.Duration) crdt.Milli {
-	if l.refillsPer() > 0 || l.Strict {
-		return 0
-	}
-	return early(l.Rate, tick)
-}
-
-// early returns the refill that a take may spend in advance at rate r. It is that of ticksAhead
-// ticks, but always less than one token.
-func early(r crdt.Rate, tick time.Duration) crdt.Milli {
-	return min(r.Fill(0, crdt.Instant(ticksAhead*tick)), crdt.Token-1)
 }

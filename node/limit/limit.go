@@ -29,6 +29,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/match"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // Limit is an active limit: a definition plus the state derived from it. It is immutable, and a
@@ -39,22 +40,23 @@ import (
 // and rate: one for each plan, override or caller-supplied size. Of and For select the one that
 // applies to a key.
 type Limit struct {
-	Rule       *match.Rule   // the compiled When and Unless conditions; nil if there are none
-	shown      *atomic.Int64 // the current reading of the refill clock that the limit's buckets use
-	plans      *byPlan       // the limit's variant for each plan; nil if the Registry has no Customers
-	sizes      *sizes        // the variants for caller-supplied sizes; nil unless callers size the limit
-	Index      int           // index of the limit's counters; fixed for a name for the life of the process
-	Series     uint32        // identifies the limit's buckets in this process; for use within this module
-	Unlimited  bool          // the limit counts usage but denies nothing; Capacity is crdt.MaxCapacity
-	expires    bool          // the capacity and rate come from an override that has an expiry
-	keepsSteps bool          // this is the Locks of a limit with escalating lockouts
-	Locks      *Limit        // the hidden limit whose buckets are the lockouts; nil if there is no lockout
-	step       *stepClock    // nil unless the window is shorter than a minute
-	plan       string        // the plan that sets the capacity and rate; "" for the defaults
-	size       Size          // the caller-supplied size; zero if there is none
-	topUps     topUps
-	plainUpTo  int64 // the largest cost for which Plain is true; 0 if the limit has no fast path
-	*Counts          // shared by all limits with the same Series
+	Rule         *match.Rule   // the compiled When and Unless conditions; nil if there are none
+	shown        *atomic.Int64 // the current reading of the refill clock that the limit's buckets use
+	plans        *byPlan       // the limit's variant for each plan; nil if the Registry has no Customers
+	sizes        *sizes        // the variants for caller-supplied sizes; nil unless callers size the limit
+	Index        int           // index of the limit's counters; fixed for a name for the life of the process
+	Series       uint32        // identifies the limit's buckets in this process; for use within this module
+	Unlimited    bool          // the limit counts usage but denies nothing; Capacity is crdt.MaxCapacity
+	expires      bool          // the capacity and rate come from an override that has an expiry
+	interpolates bool          // see bridgeTicks
+	keepsSteps   bool          // this is the Locks of a limit with escalating lockouts
+	Locks        *Limit        // the hidden limit whose buckets are the lockouts; nil if there is no lockout
+	step         *stepClock    // nil unless the window is shorter than a minute
+	plan         string        // the plan that sets the capacity and rate; "" for the defaults
+	size         Size          // the caller-supplied size; zero if there is none
+	topUps       topUps
+	plainUpTo    int64 // the largest cost for which Plain is true; 0 if the limit has no fast path
+	*Counts            // shared by all limits with the same Series
 	crdt.Definition
 	hash    uint64   // hash of Name, used by Segment
 	Keys    []string // the names of the key's parts, such as org and user
@@ -66,6 +68,7 @@ type Limit struct {
 	Offered crdt.Milli   // for statistics: the most refill that a bucket could have received on this node up to the reading in Since
 	Since   crdt.Instant // the refill-clock reading at which this Limit was created
 
+	clock     *refill.Clock  // for readings between ticks
 	preceding []string       // see Preceding
 	derived   *derivedValues // cache for Derived; nil for caller-supplied sizes, of which there can be thousands
 }
@@ -80,7 +83,20 @@ type Counts struct {
 
 // Reading returns the current reading of the limit's refill clock. An operation should call it once
 // and reuse the result, so that all its steps see the same time.
-func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
+func (l *Limit) Reading() crdt.Instant {
+	if l.interpolates {
+		return l.interpolate()
+	}
+	return crdt.Instant(l.shown.Load())
+}
+
+// interpolate is a function of its own so that Reading can be inlined.
+//
+//go:noinline
+func (l *Limit) interpolate() crdt.Instant { return l.clock.Interpolate(l.Policy) }
+
+// LastTick is like Reading, but changes only when the clock ticks. It is for use within this module.
+func (l *Limit) LastTick() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
 // Plain reports whether a take of this cost can use the fast path, because it depends only on its
 // bucket and the customer's account. That requires a cost from 1 up to the capacity, and a limit

@@ -66,10 +66,11 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 	if keepsSteps {
 		d.MaxBuckets *= 2 // see HasTooManySteps
 	}
-	if l.Locks, err = g.newLimit(d, nil, 0); err != nil {
+	if l.Locks, err = g.newLimit(d, nil); err != nil {
 		return err
 	}
 	g.setSeries(l.Locks, l)
+	l.Locks.Early = 0
 	l.Locks.beside = true
 	l.Locks.keepsSteps = keepsSteps
 	if g.Customers != nil { // needed to look up erasures of customers

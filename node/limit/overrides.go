@@ -76,7 +76,7 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	custom.setCapacity(n.Capacity)
 	custom.Capacity += bought.granted
 	custom.Withheld = custom.withheld()
-	custom.Early = custom.early(l.plans.tick)
+	custom.bridgeTicks()
 	custom.Idle = custom.IdleTTL()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,7 +22,6 @@ import (
 type byPlan struct {
 	customers *plan.Customers
 	limits    []*Limit                                           // indexed by plan ID; index 0 is the default, which also applies for nil entries
-	tick      time.Duration                                      // the tick interval of the refill clock
 	withheld  func(p crdt.Policy, d time.Duration) time.Duration // see Registry.withheldFrom
 	clients   []clientSize                                       // of all limits in the set
 	customs   customs

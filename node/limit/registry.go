@@ -91,19 +91,19 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 	var limits []*Limit
 	g.now = g.Time.Now()
 	g.preceding = precedingByName(set)
-	tick, clients := tickOf(set), clientSizes(set)
+	clients := clientSizes(set)
 	for _, d := range set.Limits {
 		if _, _, ofPlan := d.OfPlan(); ofPlan {
 			continue
 		}
 		l := old.Find(d.Name)
 		if l == nil || isDue(l) {
-			if l, err = g.newLimit(d, l, tick); err != nil {
+			if l, err = g.newLimit(d, l); err != nil {
 				return nil, err
 			}
 			g.setSeries(l, nil)
 			if g.Customers != nil {
-				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, withheld: g.withheldFrom, clients: clients}
+				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, withheld: g.withheldFrom, clients: clients}
 			}
 			if err := g.addLocks(l); err != nil {
 				return nil, err
@@ -131,7 +131,7 @@ func (g *Registry) addPlans(next, old *InForce) error {
 		}
 		numbers := *next.Set.Find(name)
 		numbers.Capacity, numbers.Rate = d.Capacity, d.Rate
-		l, err := g.newLimit(numbers, was, next.Tick)
+		l, err := g.newLimit(numbers, was)
 		if err != nil {
 			return err
 		}
@@ -146,14 +146,14 @@ func (g *Registry) addPlans(next, old *InForce) error {
 }
 
 // newLimit builds a Limit from a definition. was is the Limit that it replaces, or nil.
-func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (*Limit, error) {
+func (g *Registry) newLimit(d crdt.Definition, was *Limit) (*Limit, error) {
 	index, err := g.indexOf(d.Name)
 	if err != nil {
 		return nil, err
 	}
 	l := &Limit{
 		Definition: d, Index: index, hash: xxhash.Sum64String(d.Name),
-		shown: &g.Refill.Shown[d.Policy],
+		shown: &g.Refill.Shown[d.Policy], clock: g.Refill,
 	}
 	l.Strict = d.Strict && !d.Shadow // a limit in shadow mode denies nothing, so it must not fail closed
 	if l.Strict {
@@ -179,7 +179,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if !l.NeedsFullDecision() && l.preceding == nil {
 		l.plainUpTo = l.Capacity.Whole()
 	}
-	l.Since = l.Reading()
+	l.Since = l.LastTick()
 	l.derived = new(derivedValues)
 	now := g.now
 	if was != nil && was.Zone == l.Zone {
@@ -196,7 +196,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.start, l.spendable = was.start, was.spendable
 	}
 	l.setWindow(now, g.authority(), g.Shares)
-	l.Early, l.TimeOfDay = l.early(tick), g.Time
+	l.bridgeTicks()
+	l.TimeOfDay = g.Time
 	return l, nil
 }
 

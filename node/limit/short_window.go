@@ -139,6 +139,9 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 	if l.step != nil {
 		return crdt.Instant(l.step.mergeAt(int64(mark)))
 	}
+	if l.interpolates {
+		l.clock.Overtake(l.Policy, mark)
+	}
 	return crdt.MergeAt(l.Reading(), mark, maxAhead)
 }
 

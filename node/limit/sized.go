@@ -61,13 +61,6 @@ func (l *Limit) Rates() []crdt.Rate {
 // KnowsAllRates reports whether the result of Rates includes the rate of every bucket of the limit.
 func (l *Limit) KnowsAllRates() bool { return !l.sizes.overflowed.Load() }
 
-// FillsQuickly reports whether a bucket of this caller-supplied size refills completely within a
-// few ticks of the refill clock. The tick is chosen for the configured limits and is too coarse for
-// such a bucket, so takes have to interpolate between ticks.
-func (l *Limit) FillsQuickly() bool {
-	return l.sizes != nil && l.Rate.Time(l.Capacity) < ticksToFill*coarsestTick
-}
-
 // maxSizes is the maximum number of cached variants of one limit, at about 500 bytes each. When the
 // cache is full, it is cleared.
 const maxSizes = 10_000
@@ -88,10 +81,7 @@ func (l *Limit) sized(size Size) *Limit {
 	next.size = size
 	next.Capacity, next.Rate = size.Capacity, size.Rate
 	next.derived = nil
-	next.Early = early(size.Rate, coarsestTick)
-	if next.FillsQuickly() || next.Strict {
-		next.Early = 0 // a bucket that fills quickly interpolates between ticks, and a strict limit must never be exceeded
-	}
+	next.bridgeTicks()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.by) >= maxSizes {

@@ -72,7 +72,6 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 func (n *Limiter) creditHere(a *Ask) {
 	n.start.Use()
 	d := &a.Decision
-	r := d.Limit.Reading()
 	amount := crdt.Milli(d.Cost) * crdt.Token
 	var given crdt.Milli
 	b := n.store.Open(d.Limit, a.Key, store.Find)
@@ -81,6 +80,7 @@ func (n *Limiter) creditHere(a *Ask) {
 	// overflow bucket, which other keys share.
 	if b.Bucket != nil {
 		l := b.Limit
+		r := l.Reading()
 		if l.Sliding > 0 && a.TakenAt != 0 {
 			given = refundTake(&b, amount, a.TakenAt)
 		} else {

@@ -46,6 +46,7 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	here := n.store.Open(l, key, store.Find)
 	if here.Bucket != nil {
 		l = here.Limit
+		r = l.Reading()
 		b = here.Clone()
 		b.Advance(&l.Definition, r)
 	} else if !l.Sized() {

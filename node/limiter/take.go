@@ -68,8 +68,8 @@ func (d *Decision) pass() { d.Allowed, d.Level = true, d.Limit.Capacity-d.Limit.
 // path, Draw. That happens if the limit or the cost rules out the fast path (see Limit.Plain), if the cost exceeds the customer's own capacity, or if
 // there is no memory for a new bucket.
 //
-// TryTake does no I/O, reads no system clock, and does not allocate for a key that already has a bucket. It needs no account lookup either, because
-// the bucket caches the customer's plan and block.
+// TryTake does no I/O, and does not allocate for a key that already has a bucket. It needs no account lookup either, because
+// the bucket caches the customer's plan and block. It reads the system clock only for a bucket that fills within a few ticks.
 func (n *Limiter) TryTake(d *Decision, key string) bool {
 	n.start.Use()
 	if !d.Limit.Plain(d.Cost) {

@@ -137,14 +137,6 @@ func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 	return ok
 }
 
-// readingFor returns the reading of the refill clock at which to take from a limit.
-func (n *Limiter) readingFor(l *Limit) crdt.Instant {
-	if l.FillsQuickly() && !l.Strict {
-		return n.refill.Interpolate(l.Policy, limit.TwoTicks)
-	}
-	return l.Reading()
-}
-
 // usesBucket tells whether Draw needs the bucket.
 func (a *Ask) usesBucket() bool { return a.needsTokens() && a.Limit.Effective() > 0 }
 
@@ -170,7 +162,7 @@ func (n *Limiter) draw(a *Ask, d *store.Draw) {
 	case a.LockedFor > 0 && a.hasBucket:
 		a.Level = d.Level()
 	case a.hasBucket:
-		a.Level = n.store.Take(d, n.readingFor(a.Limit), a.want())
+		a.Level = n.store.Take(d, a.want())
 		if a.setOutcome(d.Outcome); a.Allowed && a.Cost == 0 && !a.Exempt { // at once, or a later take from the same bucket would lack this token
 			n.undo(a, d)
 		}

@@ -14,7 +14,7 @@ func (s *Store) backupLevel(b row, l *Limit) crdt.Milli {
 	if !used {
 		return l.Backup.Capacity
 	}
-	return min(l.Backup.Capacity, a.level+l.Backup.Rate.Fill(a.at, crdt.Instant(s.cfg.Refill.Local.Load())))
+	return min(l.Backup.Capacity, a.level+l.Backup.Rate.Fill(a.at, s.cfg.Refill.InterpolateLocal()))
 }
 
 func (s *Store) addToBackup(b row, l *Limit, amount crdt.Milli) (level crdt.Milli) {
@@ -22,7 +22,7 @@ func (s *Store) addToBackup(b row, l *Limit, amount crdt.Milli) (level crdt.Mill
 	if b.shard.backup == nil {
 		b.shard.backup = map[uint32]allowance{}
 	}
-	b.shard.backup[b.pos] = allowance{level, crdt.Instant(s.cfg.Refill.Local.Load())}
+	b.shard.backup[b.pos] = allowance{level, s.cfg.Refill.InterpolateLocal()}
 	return level
 }
 

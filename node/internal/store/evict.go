@@ -67,7 +67,7 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string, m Mode) bool {
 // evictUnused is evictOne for a bucket without usage. After a failure it waits for the clock's next
 // tick, because a flooded quota has none.
 func (s *Store) evictUnused(sh *shard, l *Limit) bool {
-	r, failedAt := l.Reading(), &sh.of(l.Index).noneUnusedAt
+	r, failedAt := l.LastTick(), &sh.of(l.Index).noneUnusedAt
 	if r == *failedAt {
 		return false
 	}

@@ -43,6 +43,7 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	own = l
 	if !b.hasDefaultCustomer(l) || b.hasTopUps(l) || l != l.Default() {
 		own = s.resolve(b, l)
+		r = own.Reading() // a plan or an override may interpolate
 	}
 	if own != l && !b.customer.Blocked && want > own.Capacity {
 		b.unlock()
@@ -208,15 +209,15 @@ func (d *Draw) IsOpen() bool { return d.row.entry != nil }
 // Level returns what may be taken from an open draw.
 func (d *Draw) Level() crdt.Milli { return d.row.LevelAt(&d.Limit.Definition, d.Limit.Reading()) }
 
-// Take takes from an open draw at reading r, sets its Outcome, and returns what is left.
-func (s *Store) Take(d *Draw, r crdt.Instant, want crdt.Milli) (left crdt.Milli) {
+// Take takes from an open draw, sets its Outcome, and returns what is left.
+func (s *Store) Take(d *Draw, want crdt.Milli) (left crdt.Milli) {
 	d.before = d.row.BeforeTake()
 	l := d.Limit
 	if d.Overdraft != 0 {
 		l = new(*l)
 		l.Early += d.Overdraft
 	}
-	left, d.Outcome, d.changed = s.take(d.row, l, r, want)
+	left, d.Outcome, d.changed = s.take(d.row, l, l.Reading(), want)
 	d.used, d.left = want, left
 	return left
 }

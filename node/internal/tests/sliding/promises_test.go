@@ -132,7 +132,7 @@ func TestABurstOnSeveralNodesIsRepaid(t *testing.T) {
 		var sinceTick time.Duration // the refill that repays a take counts from its node's last tick
 		for _, o := range s.nodes {
 			clock := harness.PartsOf(o.Node).Refill()
-			sinceTick = max(sinceTick, time.Duration(clock.Interpolate(crdt.Quorum, second)-clock.Reading(crdt.Quorum)))
+			sinceTick = max(sinceTick, time.Duration(clock.Interpolate(crdt.Quorum)-clock.Reading(crdt.Quorum)))
 			o.OK("POST /v1/take/api/k?cost=10")
 		}
 		s.began = s.began.Add(-sinceTick)
