@@ -95,6 +95,7 @@ func TestRealLiteLLM(t *testing.T) {
 	t.Run("tokens", l.billsTheProvidersTokens)
 	t.Run("prices", l.billsPrices)
 	t.Run("denials", l.saysWhenToRetry)
+	t.Run("uncounted routes", l.refusesUncountedRoutes)
 	t.Run("four workers", l.servesAsManyWorkersAsSlots)
 	t.Run("paused node", l.freesSlotsAfterAPause)
 	t.Run("killed node", l.freesSlotsAfterACrash)
@@ -119,7 +120,7 @@ func startLiteLLM(t *testing.T) *liteLLM {
 	for name, text := range liteLLMFiles {
 		write(name, strings.ReplaceAll(text, "PROVIDER", upstream.URL))
 	}
-	write("openclaw.py", strings.Replace(deployed(t, "litellm/openclaw.py"), `"http://127.0.0.1:8080"]`, `"http://`+l.node.HTTP+`"], timeout=2`, 1))
+	write("openclaw.py", strings.Replace(deployed(t, "litellm/openclaw.py"), `"http://127.0.0.1:8080"]`, `"http://`+l.node.HTTP+`"], timeout=2, allow_uncounted=["google"]`, 1))
 
 	address := process.FreeAddr(t)
 	host, port, _ := net.SplitHostPort(address)
@@ -252,6 +253,16 @@ func (l *liteLLM) billsPrices(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	for org, price := range want {
 		l.expect(t, "money?user=ann&org="+org, price)
+	}
+}
+
+func (l *liteLLM) refusesUncountedRoutes(t *testing.T) {
+	for _, path := range []string{"/queue/chat/completions", "/v1/rag/query", "/v1/threads/t/runs", "/v1/fine_tuning/jobs", "/openai/v1/batches",
+		"/vllm/v1/chat/completions", "/azure/openai/deployments/MODEL/chat/completions", "/v1/realtime/client_secrets"} {
+		r := l.call(t, liteLLMRoute{path: path, body: messages}, "uncounted", "vllm", false)
+		if r.status == 200 || !strings.Contains(fmt.Sprint(r), "allow_uncounted") || l.provider.used("uncounted") != 0 {
+			t.Errorf("%s: %+v", path, r)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ Renewals report no usage, so the estimate stays reserved and the settlement alon
 a response waits for the settlement, so that the client's next request finds the slot of a concurrency limit free.
 
 Limiter has LiteLLM's hooks, and knows what a call costs. Reservation and Cluster record that, and know nothing of LiteLLM.
+RouteGuard refuses the routes on which those hooks cannot limit a call.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ import json
 import logging
 import math
 import os
+import posixpath
 import re
 import secrets
 import ssl
@@ -35,7 +37,7 @@ from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Coroutine, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from fastapi import HTTPException  # also raised by LiteLLM's built-in limits
 from litellm.integrations.custom_logger import CustomLogger
@@ -68,6 +70,21 @@ COMPLETIONS = ("completion", "acompletion", "text_completion", "atext_completion
 GENERATIONS = (*COMPLETIONS, "responses", "aresponses", "anthropic_messages")
 # Call types that read or remove an earlier result. LiteLLM repeats the usage of that result in their reports.
 READS = re.compile(r"(^a?|_)(get|list|retrieve|delete|cancel|status)(_|$)|(file|video)_content")
+# The routes that spend money which the hooks cannot deny or count, by their names in allow_uncounted. RouteGuard refuses a POST to
+# these paths. The two names without a path are recognized in other ways.
+UNCOUNTED = {
+    "google": r"^(/v1beta)?/models/.*:(stream)?generateContent$",
+    "queue": r"^/queue/chat/completions$",
+    "rag": r"^(/v1)?/rag/(ingest|query)$",
+    "assistants": r"/threads/(.+/)?runs(/.+/submit_tool_outputs)?$",
+    "jobs": r"/(fine_tuning/jobs|evals/.+/runs|batches|batch/jobs|batchPredictionJobs|tuningJobs|tunedModels|async-invoke"
+    r"|model-invocation-job|model-customization-jobs)$|:(batchGenerateContent|asyncBatchEmbedContent)$|^/cursor/v\d+/agents",
+    "media": r"^/(openai/v1|openai_passthrough|azure|azure_ai|mistral)/(.*/)?(audio/(transcriptions|translations)|images/(edits|variations)"
+    r"|videos)$|:predict(LongRunning)?$|^/(eu\.)?assemblyai/v2/transcript$",
+    "realtime": r"/realtime/(client_secrets|calls|sessions|transcription_sessions)$",
+    "websockets": None,
+    "pass_through_models": None,
+}
 # Request fields with which a client could set its own prices, or suppress LiteLLM's report.
 OVERRIDES = re.compile(
     r"cost_per_|_token_cost|^(tiered_pricing|base_model|model_info|response_cost|cache_hit|standard_logging_object"
@@ -335,10 +352,16 @@ class Cluster:
             connection.request("POST", urlsplit(node).path.rstrip("/") + url, form, headers)
             response = connection.getresponse()
             self._round_trips[node] = min(self._round_trips.get(node, 0), time.monotonic() - began)
-            body = json.loads(response.read())
+            text = response.read()
+        refused = 400 <= response.status < 500 and response.status not in (408, 429)
+        body = None
+        with contextlib.suppress(ValueError):
+            body = json.loads(text)
+        if refused and not fields(body).get("detail"):  # a gateway's refusal, as for a wrong token, is not an outage
+            body = {"detail": f"{response.status} from {node}; check its URL and the token", "code": "no_route"}
         expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
         from_node = isinstance(body, dict) and any(name in body for name in expected)
-        if not from_node or (response.status >= 500 and response.status not in (501, 503)):
+        if not (body and from_node) or (response.status >= 500 and response.status not in (501, 503)):
             raise ValueError(f"{response.status} {body}")
         names = ("retry-after", "ratelimit", "ratelimit-policy")
         passed_on = {name: response.headers[name] for name in names if name in response.headers}
@@ -532,6 +555,35 @@ class Mark(str):
         return str, (str(self),)
 
 
+class RouteGuard:
+    """ASGI middleware that refuses the routes in UNCOUNTED. LiteLLM calls no hook on some of them."""
+
+    def __init__(self, app: Any, allowed: frozenset[str]) -> None:
+        self._app, self._allowed = app, allowed
+        self._paths = {name: re.compile(path, re.I | re.S) for name, path in UNCOUNTED.items() if path and name not in allowed}
+
+    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
+        if scope["type"] == "websocket" and "websockets" not in self._allowed:
+            log.warning("%s", uncounted("websockets"))  # the server's 403 has no body
+            await send({"type": "websocket.close"})
+        elif scope.get("method") == "POST" and (name := self._refused(scope)):
+            error = {"message": uncounted(name), "type": "invalid_request_error", "param": None, "code": "400"}
+            await send({"type": "http.response.start", "status": 400, "headers": [(b"content-type", b"application/json")]})
+            await send({"type": "http.response.body", "body": json.dumps({"error": error}).encode()})
+        else:
+            await self._app(scope, receive, send)
+
+    def _refused(self, scope: Mapping[str, Any]) -> str | None:
+        """Matches the path as LiteLLM's router reads it, and as the provider of a pass-through route may."""
+        paths = {scope["path"], scope["path"].removeprefix(scope.get("root_path", "").rstrip("/"))}
+        paths |= {posixpath.normpath(re.split("[?#;]", unquote(path))[0]) for path in paths}
+        return next((name for name, pattern in self._paths.items() if any(map(pattern.search, paths))), None)
+
+
+def uncounted(name: str) -> str:
+    return f'rate limiter: this route cannot be limited; use another, or add "{name}" to allow_uncounted in the callback'
+
+
 class Limiter(CustomLogger):
     """Reserves, renews and settles each call of LiteLLM's proxy.
 
@@ -547,6 +599,7 @@ class Limiter(CustomLogger):
     answer      estimated output tokens for requests that set no maximum
     usd_per_million_tokens  the price of models for which LiteLLM has none
     tls         the settings for https nodes; the default trusts the system's certificate authorities
+    allow_uncounted  names from UNCOUNTED, whose routes are then served although they bypass budgets
     """
 
     def __init__(
@@ -562,11 +615,23 @@ class Limiter(CustomLogger):
         answer: int = 1000,
         usd_per_million_tokens: float = 10,
         tls: ssl.SSLContext | None = None,
+        allow_uncounted: Iterable[str] = (),
     ) -> None:
         super().__init__()
         amounts = frozenset(amounts)
         if not nodes or on_failure not in ("open", "closed") or not amounts <= set(Amounts._fields):
             raise ValueError('nodes is required, on_failure must be "open" or "closed", and amounts accepts only tokens and usd_micros')
+        # With either of these mistakes, every request would look like an outage.
+        if not all(re.match(r"https?://[^/@]+(/|$)", node) for node in nodes):
+            raise ValueError('nodes must be a list of URLs, such as ["http://10.0.0.1:8080"]')
+        if token and not (token.isascii() and token.isprintable()):
+            raise ValueError("token must be printable ASCII; remove any trailing newline")
+        self.allow_uncounted = frozenset(allow_uncounted)
+        if not self.allow_uncounted <= UNCOUNTED.keys():
+            raise ValueError(f"allow_uncounted must be a list with any of {', '.join(UNCOUNTED)}")
+        if proxy := sys.modules.get("litellm.proxy.proxy_server"):
+            # The application is running when it loads callbacks, so it is too late for add_middleware.
+            proxy.app.router.middleware_stack = RouteGuard(proxy.app.router.middleware_stack, self.allow_uncounted)
         self.nodes, self.limit, self.keys, self.amounts = list(nodes), limit, dict(keys), amounts
         self.on_failure, self.token, self.ttl, self.answer = on_failure, token, ttl, answer
         self.timeout, self.adaptive = timeout, isinstance(timeout, _Default)
@@ -629,6 +694,8 @@ class Limiter(CustomLogger):
                 place[MARK].call.model = str(place.get("deployment") if "*" in name else name)
         if self._call(kwargs) or READS.search(kind):
             return kwargs
+        if kind in PASSING and "pass_through_models" not in self.allow_uncounted:
+            raise HTTPException(400, uncounted("pass_through_models"))
         body = fields(fields(kwargs.get("proxy_server_request")).get("body"))
         if any(overrides({name: value for name, value in body.items() if name not in METADATA})):
             raise HTTPException(400, "rate limiter: a request cannot set prices or logging options on this route")

@@ -390,6 +390,42 @@ class Calls(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(HTTPException):
                 await Proxy("mistaken", on_failure="open", **settings).begin()
 
+    async def test_a_gateways_refusal_is_no_outage(self) -> None:
+        async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            await reader.readuntil(b"idempotency_key=")
+            writer.write(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 6\r\nConnection: close\r\n\r\n<html>")
+            writer.close()
+
+        async with await asyncio.start_server(refuse, "127.0.0.1", 0) as gateway:
+            with self.assertRaises(HTTPException) as refused:
+                await Proxy("gateway", nodes=[f"http://127.0.0.1:{gateway.sockets[0].getsockname()[1]}"], on_failure="open").begin()
+        self.assertEqual(refused.exception.status_code, 500)
+
+    def test_settings_that_cannot_work_fail_at_the_start(self) -> None:
+        for settings in ({"nodes": ["127.0.0.1:8080"]}, {"nodes": "http://edge"}, {"token": "secret\n"}, {"allow_uncounted": ["gogle"]}):
+            with self.assertRaises(ValueError):
+                Proxy("mistaken", **settings)
+
+    async def test_uncounted_routes_are_refused_unless_they_are_allowed(self) -> None:
+        async def is_served(path: str, allowed: set[str], kind: str = "http") -> bool:
+            app = mock.AsyncMock()
+            scope = {"type": kind, "method": "POST", "path": path, "root_path": "/llm"}
+            await edge.RouteGuard(app, frozenset(allowed))(scope, None, mock.AsyncMock())
+            return app.called
+
+        for name, path, kind in (
+            ("google", "/v1beta/models/a/b:streamGenerateContent", "http"),
+            ("google", "/llm/models/../a:generateContent", "http"),
+            ("jobs", "/openai/v1//batches/", "http"),
+            ("jobs", "/anthropic/v1/messages/%62atches", "http"),
+            ("assistants", "/v1/threads/t/runs", "http"),
+            ("websockets", "/v1/realtime", "websocket"),
+        ):
+            self.assertFalse(await is_served(path, set(edge.UNCOUNTED) - {name}, kind), path)
+            self.assertTrue(await is_served(path, {name}, kind), path)
+        for path in ("/v1/chat/completions", "/gemini/v1beta/models/a:generateContent", "/v1/batches/b/cancel", "/v1/audio/transcriptions"):
+            self.assertTrue(await is_served(path, set()), path)
+
     def test_only_the_first_token_is_sent_during_a_rotation(self) -> None:
         with mock.patch.dict(os.environ, OPENCLAW_API_TOKEN="old, new"):
             self.assertEqual(load().limiter.token, "old")
