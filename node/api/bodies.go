@@ -17,10 +17,10 @@ type Take struct {
 	Capacity     float64 `json:"capacity"`
 	ToppedUp     float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate   float64 `json:"refill_rate"`         // a second
-	RetryAfterMS int64   `json:"retry_after_ms"`
-	Backup       bool    `json:"backup"`           // served by the backup bucket
-	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
-	Locked       bool    `json:"locked,omitempty"` // the key is locked out
+	RetryAfterMS int64   `json:"retry_after_ms"`      // NeverMS if waiting does not help
+	Backup       bool    `json:"backup"`              // served by the backup bucket
+	Reason       Reason  `json:"reason,omitempty"`    // why it was not allowed
+	Locked       bool    `json:"locked,omitempty"`    // the key is locked out
 
 	Queue QueueState `json:"queue,omitempty"` // of a wait that was denied
 

@@ -72,8 +72,21 @@ func AppendRateLimit(b []byte, limit string, left int64, wait time.Duration) []b
 // Never is a wait that does not end.
 const Never = time.Duration(math.MaxInt64)
 
-// Millis is a wait in the field retry_after_ms: at most 2^31 - 1, as the timers of many languages overflow beyond it.
-func Millis(d time.Duration) int64 { return min(Ceil(d, time.Millisecond), math.MaxInt32) }
+// NeverMS is Never in the field retry_after_ms. It is not the largest value: a wait of more than
+// 24.8 days exceeds it.
+const NeverMS = math.MaxInt32
+
+// Millis is a wait in the field retry_after_ms. It is rounded up, and is NeverMS only for Never.
+func Millis(d time.Duration) int64 {
+	switch ms := Ceil(d, time.Millisecond); {
+	case d == Never:
+		return NeverMS
+	case ms == NeverMS:
+		return ms + 1
+	default:
+		return ms
+	}
+}
 
 // RetryAfter is the field Retry-After: at least a second, and never earlier than t of RateLimit.
 func RetryAfter(reset, retry time.Duration) string {

@@ -4,7 +4,7 @@ package api
 type Next struct {
 	Allowed      bool   `json:"allowed"`
 	Reason       Reason `json:"reason,omitempty"`
-	RetryAfterMS int64  `json:"retry_after_ms,omitempty"` // 2147483647: waiting does not help, or takes longer than that
+	RetryAfterMS int64  `json:"retry_after_ms,omitempty"` // NeverMS if waiting does not help
 }
 
 // LockedKey is a key that is locked out of a limit.

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -79,10 +78,6 @@ type Decision struct {
 	Outage   error `json:"-"` // the error that made the decision Degraded
 }
 
-// never is the value of RetryAfterMS for a request that will not be allowed however long the caller
-// waits.
-const never = math.MaxInt32
-
 // Decide takes tokens for a request. Denials, including a block and a cost above the capacity, are
 // returned as a Decision and not as an error. So are outages. The error is a *CallError for an
 // invalid request, such as a wrong token or an unknown limit, or wraps the error of ctx. Do not
@@ -116,7 +111,7 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 			d.RetryAfterMS = time.Second.Milliseconds()
 		}
 	case errors.As(err, &refused) && refused.Reason != "":
-		d.Reason, d.RetryAfterMS = refused.Reason, never
+		d.Reason, d.RetryAfterMS = refused.Reason, api.NeverMS
 	default:
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (c *Client) Vote(ctx context.Context, b Ballot) (*VoteResult, error) {
 	var refused *CallError
 	switch {
 	case errors.As(err, &refused) && refused.Reason != "":
-		denial = VoteResult{Reason: refused.Reason, RetryAfterMS: never}
+		denial = VoteResult{Reason: refused.Reason, RetryAfterMS: api.NeverMS}
 	case err != nil:
 		return nil, err
 	case got.Subject == "":

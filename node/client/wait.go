@@ -209,7 +209,7 @@ func lastDenial(r Request, j *queuedJob) outcome {
 func (o outcome) clone() outcome { return outcome{Decision: new(*o.Decision)} }
 
 // isFinal reports whether a request is allowed, or waiting cannot help.
-func (o outcome) isFinal() bool { return o.Allowed || o.RetryAfterMS >= never }
+func (o outcome) isFinal() bool { return o.Allowed || o.RetryAfterMS == api.NeverMS }
 
 func (o outcome) retryAfter() time.Duration {
 	return time.Duration(max(o.RetryAfterMS, 1)) * time.Millisecond

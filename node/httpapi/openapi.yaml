@@ -236,7 +236,7 @@ components:
         queue: {type: string, enum: [full, unavailable], description: A wait was denied before its time was up. Repeat it; after unavailable on another node.}
         again: &repeated {type: boolean, description: "The request had been carried out before. Absent without an idempotency key, or if it was ignored."}
         applied: &applied {type: boolean, description: "The usage is in the log of strict limits. Present for a charge of a strict limit, and for a take of one that is unlimited for the customer. If it is false and again is present, repeat the request."}
-        retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
+        retry_after_ms: {type: integer, format: int64, description: "Exactly 2147483647 if waiting does not help. A longer wait has a larger value."}
         backup: {type: boolean, description: The backup bucket served the request.}
         observe: {type: array, items: *string, description: "The statuses, such as 404 or 4xx, with which the response to this request counts. Report such a response to /v1/observe."}
         unused_key: {type: string, description: "For a described take that was counted by address: which limit has another key in the config."}
@@ -406,7 +406,7 @@ components:
       properties:
         allowed: *boolean
         reason: {type: string, description: "blocked, rate_limited or undecided."}
-        retry_after_ms: {type: integer, description: "2147483647 if waiting does not help, or takes longer than that."}
+        retry_after_ms: {type: integer, format: int64, description: "Exactly 2147483647 if waiting does not help. A longer wait has a larger value."}
     Buckets:
       type: object
       required: [limits]

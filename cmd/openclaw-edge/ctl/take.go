@@ -3,7 +3,6 @@ package ctl
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net/url"
 	"strconv"
 	"strings"
@@ -100,7 +99,7 @@ func taken(t *api.Take) string {
 	}
 	word, end := "allowed", ""
 	switch {
-	case !t.Allowed && t.RetryAfterMS == math.MaxInt32: // or more, or never
+	case !t.Allowed && t.RetryAfterMS == api.NeverMS:
 		word = "denied"
 	case !t.Allowed:
 		word, end = "denied", "; retry in "+span(float64(t.RetryAfterMS))

@@ -105,7 +105,7 @@ func isQuietBan(v model.Verdict, outcome model.Outcome) bool {
 }
 
 // compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which
-// has a maximum.
+// has a special value for never.
 func (w *world) compareWait(source string, got time.Duration, want model.Wait, d *model.Decision) {
 	denying := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v model.Verdict) bool { return !v.Denies() && (!v.Unsure || v.Limit.Shadow) })
 	hasQuota := slices.ContainsFunc(denying, func(v model.Verdict) bool { return v.Limit.Window != "" })
