@@ -188,17 +188,10 @@ func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, so
 	req.HasCost = true
 	req.Missing = decision.MissingIsZero
 	req.Middleware, req.Preflight = true, m.SkipPreflight && forwarded.IsPreflight(r)
-	ownKeys := false
-	if m.Key == nil && m.Keys == nil {
-		limits := m.node.decisions.Limits(req)
-		if ownKeys = m.ConfiguredKeys || inbound.OwnKeys(limits); !ownKeys {
-			m.NoteAddressKey(r, inbound.UnusedKey(limits))
-			if strings.HasSuffix(req.Key, "/64") {
-				decision.SetKeyAddress(req, forwarded.ClientOrPeer(r, m.TrustedProxies, m.ClientAddressHeader))
-			}
-		}
+	if m.ByAddress && strings.HasSuffix(req.Key, "/64") {
+		decision.SetKeyAddress(req, forwarded.ClientOrPeer(r, m.TrustedProxies, m.ClientAddressHeader))
 	}
-	source.Bind(req, m.direct(r), m.node.trust(), ownKeys)
+	source.Bind(req, m.direct(r), m.node.trust(), m.ConfiguredKeys)
 	if params == nil && keys == nil {
 		return nil
 	}
@@ -214,10 +207,10 @@ func (m *embeddedMiddleware) direct(r *http.Request) caller.Request {
 	return caller.Direct(forwarded.WithAddress(r, forwarded.ClientByHeader(r, m.TrustedProxies, m.ClientAddressHeader)))
 }
 
-// addressChain is like inbound.AddressChain, and also covers the default key, which the middleware
-// derives itself.
+// addressChain is like inbound.AddressChain, and also covers ByAddress, for which the middleware
+// derives the key itself.
 func (m *embeddedMiddleware) addressChain(req *decision.Request, r *http.Request) forwarded.Chain {
-	if m.Key != nil || m.Keys != nil || req.Source != nil {
+	if !m.ByAddress {
 		return inbound.AddressChain(req, m.node.decisions.Limits(req))
 	}
 	client := forwarded.ClientByHeader(r, m.TrustedProxies, m.ClientAddressHeader)

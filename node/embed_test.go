@@ -123,7 +123,7 @@ groups: {api: [daily, each]}
 		"nobody of several": {middleware.Config{Limit: "api", Keys: keys}, "", "400 400 400"},
 		"a cost":            {middleware.Config{Limit: "uploads", Key: key, Cost: 2}, "bob", "200 429 429"},
 		"no such limit":     {middleware.Config{Limit: "upload", Key: key}, "ann", "503 503 503"},
-		"no limit, open":    {middleware.Config{Limit: "upload", Key: key, OnFailure: middleware.FailOpen}, "ann", "200 200 200"},
+		"no limit, open":    {middleware.Config{Limit: "upload", Key: key, OnFailure: middleware.FailOpen}, "ann", "500 500 500"},
 		"a misspelled limit": {middleware.Config{Limit: "upload", Key: key, OnFailure: middleware.FailOpenOnOutage}, "ann",
 			"500 500 500"},
 		"a misspelled group": {middleware.Config{Limit: "apy", Keys: keys, OnFailure: middleware.FailOpenOnOutage}, "ann",
@@ -260,7 +260,7 @@ func BenchmarkInTheSameProcess(b *testing.B) {
 		}
 	})
 	b.Run("middleware", func(b *testing.B) {
-		h := n.Middleware(middleware.Config{Limit: "api", OnFailure: middleware.FailClosed})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		h := n.Middleware(middleware.Config{Limit: "api", ByAddress: true, OnFailure: middleware.FailClosed})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		b.ReportAllocs()
 		for b.Loop() {
@@ -273,14 +273,14 @@ func BenchmarkInTheSameProcess(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			clear(header)
-			n.Admit(header, r, client, middleware.Config{Limit: "api"})
+			n.Admit(header, r, client, middleware.Config{Limit: "api", ByAddress: true})
 		}
 	})
 	b.Run("DecideRequest", func(b *testing.B) {
 		r := httptest.NewRequest("GET", "/", nil)
 		b.ReportAllocs()
 		for b.Loop() {
-			n.DecideRequest(r, "api", middleware.Config{})
+			n.DecideRequest(r, "api", middleware.Config{ByAddress: true})
 		}
 	})
 }
@@ -302,7 +302,7 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 	r.Header.Set("X-Org", "acme")
 	r.Header.Set("X-User-ID", "ann")
-	n.Middleware(middleware.Config{Limit: "requests", Amounts: reload, OnFailure: middleware.FailClosed})(http.NotFoundHandler()).ServeHTTP(w, r)
+	n.Middleware(middleware.Config{Limit: "requests", ByAddress: true, Amounts: reload, OnFailure: middleware.FailClosed})(http.NotFoundHandler()).ServeHTTP(w, r)
 	if b, err := n.Look("requests", "acme|ann"); err != nil || b.Used.Whole() != 1 {
 		t.Errorf("%d %s; the key of the new limit has used %v tokens, want 1 (%v)", w.Code, w.Body, b.Used.Tokens(), err)
 	}
@@ -322,7 +322,7 @@ func TestServingLeavesNothingBehind(t *testing.T) {
 func TestADecisionObservesAStatusOnce(t *testing.T) {
 	n, _, _ := nodetest.Start(t, embedded(t, "version: 1\nlimits: [{name: guesses, key: ip, capacity: 2, refill_rate: 1/h, count_when: {status: 401}}]\n"), New)
 	for i, status := range []int{200, 401, 404, 401, 0} {
-		d := n.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "guesses", middleware.Config{})
+		d := n.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "guesses", middleware.Config{ByAddress: true})
 		if d.Allowed != (status != 0) {
 			t.Fatalf("request %d: %+v", i+1, d)
 		}
@@ -347,7 +347,7 @@ func TestMetricsSuitAPedanticRegistry(t *testing.T) {
 
 func TestAdmitLimitsTheGivenAddress(t *testing.T) {
 	n, _, _ := nodetest.Start(t, embedded(t, "version: 1\nlimits: [{name: ip, key: ip, capacity: 1, refill_rate: 1/h}, {name: keyless, capacity: 1, refill_rate: 1/h}]\n"), New)
-	for _, cfg := range []middleware.Config{{Limit: "ip", ConfiguredKeys: true}, {Limit: "keyless", TrustedProxies: []netip.Prefix{}}} {
+	for _, cfg := range []middleware.Config{{Limit: "ip", ConfiguredKeys: true}, {Limit: "keyless", ByAddress: true, TrustedProxies: []netip.Prefix{}}} {
 		for _, step := range []struct {
 			client string
 			want   int

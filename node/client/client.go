@@ -49,8 +49,7 @@ type Fallback int
 // There is no default: a server that serves everybody while its limiter is down, and one that
 // serves nobody, both have to be meant.
 const (
-	// FailOpen admits the request without a limit. The middleware does so even if the cause is a mistake such as a misspelled limit.
-	// Prefer [FailOpenOnOutage].
+	// FailOpen decides like [FailOpenOnOutage].
 	FailOpen Fallback = iota + 1
 
 	// FailClosed rejects the request with 503.
@@ -63,7 +62,8 @@ const (
 
 // Config configures a [Client]. Nodes and OnFailure are required.
 //
-// The fields from Limit to Size are used only by [Client.Middleware], which requires Limit. [Client.MiddlewareFor] takes its own settings.
+// The fields from Limit to Size are used only by [Client.Middleware], which requires Limit, and Key or Keys.
+// [Client.MiddlewareFor] takes its own settings.
 type Config struct {
 	// Addr is the URL of a single node, such as http://HOST:PORT. Prefer Nodes.
 	//
@@ -78,7 +78,7 @@ type Config struct {
 	// Limit is the name of the limit or group that requests count against.
 	Limit string
 
-	// Key returns the key of a request, such as a user ID. See [middleware.Config] for the default.
+	// Key returns the key of a request, such as a user ID.
 	Key func(r *http.Request) string
 
 	// Keys returns named keys, such as org and user. Set it instead of Key if the limits have several keys.
@@ -182,8 +182,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.Token, _, _ = strings.Cut(os.Getenv("OPENCLAW_API_TOKEN"), ",")
 		cfg.Token = strings.TrimSpace(cfg.Token)
 	}
-	reportsMistakes := cfg.Addr == "" || cfg.OnFailure == FailOpenOnOutage
-	if reportsMistakes && strings.ContainsFunc(cfg.Token, unicode.IsControl) { // every call would look like an outage
+	if strings.ContainsFunc(cfg.Token, unicode.IsControl) { // every call would look like an outage
 		return nil, errors.New("client: Token contains a control character, such as a line break")
 	}
 	if cfg.Key != nil && cfg.Keys != nil {
@@ -345,7 +344,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		if err == nil && resp.StatusCode == http.StatusBadRequest && call.isLong() { // from nginx or HAProxy: a node's 400 is a refusal
 			err = tooLarge()
 		}
-		if err == nil && call.failover {
+		if err == nil && (call.failover || call.description != "") {
 			err = gatewayRefusal(resp)
 		}
 		if err == nil && resp.StatusCode == http.StatusNoContent && (call.description != "" || call.operation() == "refund") {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/client"
+	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -37,7 +38,11 @@ func guard(t *testing.T, cfg client.Config) (ask func(set func(r *http.Request))
 	}
 	t.Cleanup(c.Close)
 	served = new(int)
-	h := c.Middleware(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { *served++ }))
+	limited := c.Middleware
+	if cfg.Key == nil && cfg.Keys == nil {
+		limited = c.MiddlewareFor(middleware.Config{Limit: cfg.Limit, ByAddress: true, Cost: cfg.Cost})
+	}
+	h := limited(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { *served++ }))
 	return func(set func(r *http.Request)) *httptest.ResponseRecorder {
 		r := httptest.NewRequest("GET", "/", nil)
 		if set != nil {
@@ -266,17 +271,17 @@ func TestAnswersThatAreNoDecision(t *testing.T) {
 
 // A block is a decision: it holds with FailOpen, too. Its reason is not for the customer. What a gateway forbids is no block.
 func TestABlockedCustomerDoesNotPass(t *testing.T) {
-	for body, status := range map[string]int{`{"detail":"card declined","reason":"blocked"}`: 403, `{"detail":"this route is blocked: ask"}`: 200} {
+	for body, status := range map[string]int{`{"detail":"card declined","reason":"blocked"}`: 403, `{"detail":"this route is blocked: ask"}`: 500} {
 		ask, served := guard(t, client.Config{Addr: "http://node", Key: userOf, OnFailure: client.FailOpen, Transport: fakeNode(func(*http.Request) (*http.Response, error) {
 			return answer(403, body), nil
 		})})
-		if w := ask(user("alice")); w.Code != status || *served != btoi(status == 200) || strings.Contains(w.Body.String(), "card") {
+		if w := ask(user("alice")); w.Code != status || *served != 0 || strings.Contains(w.Body.String(), "card") {
 			t.Errorf("%s: %d %s, %d served", body, w.Code, w.Body, *served)
 		}
 	}
 }
 
-func TestFailOpenOnOutageDoesNotHideMistakes(t *testing.T) {
+func TestFailingOpenDoesNotHideMistakes(t *testing.T) {
 	for name, c := range map[string]struct {
 		status int // 0: no response
 		body   string
@@ -290,8 +295,11 @@ func TestFailOpenOnOutageDoesNotHideMistakes(t *testing.T) {
 		"a gateway's failure":  {502, "<html>", 200},
 		"a refused connection": {0, "", 200},
 	} {
-		for _, cfg := range []client.Config{{Addr: "http://node"}, {Nodes: []string{"http://node"}}} {
-			cfg.Key, cfg.OnFailure = userOf, client.FailOpenOnOutage
+		for _, cfg := range []client.Config{
+			{Addr: "http://node", OnFailure: client.FailOpen}, {Nodes: []string{"http://node"}, OnFailure: client.FailOpen},
+			{Addr: "http://node", OnFailure: client.FailOpenOnOutage}, {Nodes: []string{"http://node"}, OnFailure: client.FailOpenOnOutage},
+		} {
+			cfg.Key = userOf
 			cfg.Transport = fakeNode(func(*http.Request) (*http.Response, error) {
 				if c.status == 0 {
 					return nil, errors.New("connection refused")
@@ -310,7 +318,7 @@ func TestFailOpenOnOutageDoesNotHideMistakes(t *testing.T) {
 			}
 		}
 	}
-	if _, err := client.New(client.Config{Addr: "http://node", OnFailure: client.FailOpenOnOutage, Token: "secret\n"}); err == nil {
+	if _, err := client.New(client.Config{Addr: "http://node", OnFailure: client.FailOpen, Token: "secret\n"}); err == nil {
 		t.Error("a token that cannot be sent is accepted")
 	}
 }
@@ -406,4 +414,28 @@ func TestNewSaysWhatIsMissing(t *testing.T) {
 		}
 	}()
 	c.Middleware(nil)
+}
+
+func TestMiddlewareDoesNotStartWithoutAKey(t *testing.T) {
+	c, err := client.New(client.Config{Addr: "http://node", Limit: "api", OnFailure: client.FailOpen, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for name, start := range map[string]func(){
+		"Middleware":    func() { c.Middleware(nil) },
+		"MiddlewareFor": func() { c.MiddlewareFor(middleware.Config{Limit: "api"}) },
+		"DecideRequest": func() {
+			panic(c.DecideRequest(httptest.NewRequest("GET", "/", nil), "api", middleware.Config{}).Err.Error())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if said, _ := recover().(string); !strings.Contains(said, "ConfiguredKeys: true") || !strings.Contains(said, "ByAddress: true") {
+					t.Errorf("the message does not say what to write: %q", said)
+				}
+			}()
+			start()
+		})
+	}
 }

@@ -73,7 +73,7 @@ func TestARequestWhoseDeadlinePassesGets503(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		w, limited := httptest.NewRecorder(), twoNodes(t, hangs).MiddlewareFor(middleware.Config{Limit: "uploads"})
+		w, limited := httptest.NewRecorder(), twoNodes(t, hangs).MiddlewareFor(middleware.Config{Limit: "uploads", ByAddress: true})
 		limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
 		if w.Code != 503 {
 			t.Errorf("status %d", w.Code)

@@ -73,6 +73,7 @@ func (s fallbackStep) decide(c *client.Client) *middleware.Decision {
 	r.Header = http.Header{"X-Forwarded-For": {s.Hops}, "Origin": {"null"}, "Access-Control-Request-Method": {"GET"}}
 	cfg := middleware.Config{Cost: s.Cost, SkipPreflight: s.Preflight, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
 	cfg.ConfiguredKeys = s.Configured
+	cfg.ByAddress = !s.Configured && s.Key == nil && s.Keys == nil
 	cfg.Fallback.Capacity = cmp.Or(s.Capacity, twoRequests.Capacity)
 	cfg.Fallback.RefillRate = cmp.Or(s.Rate, twoRequests.RefillRate)
 	for name, value := range s.Headers {
@@ -128,7 +129,7 @@ func TestFallbackAllowsUnixSocket(t *testing.T) {
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.RemoteAddr = "@"
 	for i := range 6 {
-		if d := c.DecideRequest(r, "api", middleware.Config{ConfiguredKeys: i < 3, Fallback: twoRequests}); !d.Allowed {
+		if d := c.DecideRequest(r, "api", middleware.Config{ConfiguredKeys: i < 3, ByAddress: i >= 3, Fallback: twoRequests}); !d.Allowed {
 			t.Fatalf("got %+v", d)
 		}
 	}
@@ -166,7 +167,7 @@ func TestFallbackErrorsNameTheOption(t *testing.T) {
 	} {
 		c, fake := clientInOutage(t, test.onFailure)
 		fake.Allow()
-		cfg := middleware.Config{Fallback: middleware.FallbackLimit{Capacity: test.capacity, RefillRate: test.rate}}
+		cfg := middleware.Config{ByAddress: true, Fallback: middleware.FallbackLimit{Capacity: test.capacity, RefillRate: test.rate}}
 		d := c.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "api", cfg)
 		if d.Problem.Status != http.StatusInternalServerError || !strings.Contains(d.Err.Error(), test.want) {
 			t.Errorf("%v: got %+v", test, d)

@@ -36,7 +36,7 @@ func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 				}
 				return answer(200, `{"allowed":true,"limit":"uploads"`+again+`}`), nil
 			})
-			handler := c.MiddlewareFor(middleware.Config{Limit: "uploads", Count: middleware.Successful})(http.NotFoundHandler())
+			handler := c.MiddlewareFor(middleware.Config{Limit: "uploads", ByAddress: true, Count: middleware.Successful})(http.NotFoundHandler())
 			for range 2 {
 				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/?idempotency_key=replay", nil)
 				r.Header.Set("Idempotency-Key", "replay")

@@ -23,10 +23,14 @@ import (
 // The node is sent the peer's address, and only those other parts of a request that the limits' conditions and keys read.
 //
 // A request whose context has ended meanwhile gets 503, whatever OnFailure says.
-// Without a Limit there is nothing to ask for: Middleware panics, when the server is put together.
+// Middleware panics unless the Config has Limit, and Key or Keys.
 func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
 		panic("client: Middleware requires Config.Limit")
+	}
+	if c.cfg.Key == nil && c.cfg.Keys == nil {
+		panic("client: Middleware has no key: set Config.Key or Config.Keys to a function of the request, or call MiddlewareFor with " +
+			"ConfiguredKeys: true to read the keys as the nodes' config defines them, or ByAddress: true to count by the client's address")
 	}
 	return guarded.Of[middleware.Decision](c.guard.Guard).Wrap(next, c.guard.take)
 }
@@ -49,7 +53,7 @@ func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) ht
 func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
 	cfg.Limit = limit
 	g := &guard{client: c, Guard: c.guard.With(c.withDefaults(cfg)), refundable: true}
-	use := limitUse{limit, cfg.ConfiguredKeys, cfg.Key != nil || cfg.Keys != nil}
+	use := limitUse{limit, cfg.ConfiguredKeys}
 	cached, _ := c.needs.Load(use)
 	known, _ := cached.(*needs)
 	g.needs.Store(known)
@@ -62,8 +66,8 @@ func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Con
 
 // limitUse is what the attributes that a node needs depend on.
 type limitUse struct {
-	limit                   string
-	configuredKeys, ownKeys bool
+	limit          string
+	configuredKeys bool
 }
 
 // needs lists attributes of requests.
@@ -113,7 +117,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	}
 	params, preflight := g.Params(r), g.SkipPreflight && forwarded.IsPreflight(r)
 	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
-	take.failover = g.OnFailure == middleware.FailOpenOnOutage // the breaker would report a gateway's 401 as an outage
+	take.failover = g.OnFailure == middleware.FailOpenOnOutage // see Config.Addr
 	res, err := g.takeDescribed(r, &take)
 	for name, value := range keys {
 		if value == "" && !preflight && !g.readsRequest() { // no node has reported conditions, so every key is required, even during an outage
@@ -143,15 +147,12 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	return out, nil
 }
 
-// checkAddress warns of signs that the client's address is wrong, or is not the key that the application wants. If the node's trusted_proxies
+// checkAddress warns of signs that the client's address is wrong. If the node's trusted_proxies
 // determine the address, that is left to the node.
 func (g *guard) checkAddress(r *http.Request, res *Result) {
 	client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader)
-	if !g.ConfiguredKeys && !g.readsRequest() {
-		g.NoteAddressKey(r, res.UnusedKey)
-		if !client.IsValid() {
-			client, _ = forwarded.Peer(r)
-		}
+	if g.ByAddress && !client.IsValid() {
+		client, _ = forwarded.Peer(r)
 	}
 	g.client.proxies.Note(g.Logger, forwarded.ChainOf(r, client), !res.Allowed)
 }
@@ -219,11 +220,11 @@ func http1Transport(transport http.RoundTripper) http.RoundTripper {
 
 // describe returns the value of api.HeaderRequest.
 func (g *guard) describe(r *http.Request, needs []string) string {
-	description := api.Describe(r, needs, g.Key == nil && g.Keys == nil)
+	description := api.Describe(r, needs, g.ConfiguredKeys)
 	if client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader); client.IsValid() {
 		description += "&" + api.AttrClient + "=" + client.String()
 	}
-	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys {
+	if g.ByAddress {
 		if address := forwarded.ClientOrPeer(r, g.TrustedProxies, g.ClientAddressHeader); address.Is6() {
 			description += "&" + forwarded.AttrKeyAddress + "=" + address.String()
 		}

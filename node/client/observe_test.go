@@ -41,7 +41,7 @@ func TestAClientIsObservedAfterLeaving(t *testing.T) {
 		return answer(http.StatusOK, `{"counted":1}`), nil
 	})
 	ctx, leave := context.WithCancel(t.Context())
-	c.Middleware(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	c.MiddlewareFor(middleware.Config{Limit: "site", ByAddress: true})(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		leave()
 		w.WriteHeader(http.StatusUnauthorized)
 	})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
@@ -59,7 +59,7 @@ func TestADecisionIsObservedOnceAndARejectionIsLogged(t *testing.T) {
 		return answer(http.StatusUnauthorized, `{"detail":"send the API token"}`), nil
 	})
 	for _, status := range []int{200, 404, 429, 499, 500} {
-		d := c.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "site", middleware.Config{})
+		d := c.DecideRequest(httptest.NewRequest(http.MethodGet, "/", nil), "site", middleware.Config{ByAddress: true})
 		d.Observe(status)
 		d.Observe(status)
 	}
@@ -79,7 +79,7 @@ func TestHangingObservationsAreBoundedAndLeaveTakesAlone(t *testing.T) {
 		})
 		serve := func() {
 			w := httptest.NewRecorder()
-			c.Middleware(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+			c.MiddlewareFor(middleware.Config{Limit: "site", ByAddress: true})(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 			if w.Code != http.StatusNotFound {
 				t.Fatalf("status %d", w.Code)
 			}

@@ -174,7 +174,7 @@ func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
 		return Decision{Problem: unidentified}
 	case status == http.StatusRequestHeaderFieldsTooLarge:
 		return Decision{Problem: api.Problem{Status: status, Detail: "the request's URL or headers are too large"}}
-	case g.OnFailure == FailOpenOnOutage && status/100 == 4:
+	case g.OnFailure != FailClosed && status/100 == 4:
 		return g.invalid(err)
 	case g.OnFailure != FailClosed:
 		g.complain(err, "admitted without a limit")

@@ -43,7 +43,7 @@ func (g *Guard) With(cfg Config) *Guard {
 //
 // A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal
 // with status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the
-// request regardless of OnFailure. With FailOpenOnOutage, any other 4xx Refusal is a mistake, and
+// request regardless of OnFailure. Any other 4xx Refusal is a mistake, which never fails open, and
 // all other errors are outages.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
@@ -112,14 +112,6 @@ func (g *Guard) reject(w http.ResponseWriter, r *http.Request, p api.Problem) {
 		return
 	}
 	g.OnDenied(w, r, p)
-}
-
-// NoteAddressKey is called by a Take that has limited a request by the default key, the client's
-// address. It logs a one-time warning if the config names another key. unusedKey is api.Take.UnusedKey.
-func (g *Guard) NoteAddressKey(_ *http.Request, unusedKey string) {
-	if unusedKey != "" {
-		g.warnOnce(unusedKey, "set ConfiguredKeys to use the config's key, or Key to choose one")
-	}
 }
 
 // denied returns the response to a request that a limit has denied, given the headers that Take has
@@ -191,7 +183,7 @@ func isDue(said *atomic.Int64) bool {
 	return (last == 0 || now-last >= int64(10*time.Second)) && said.CompareAndSwap(last, now)
 }
 
-// addressKey returns the default key: the client's IPv4 address, or the /64 prefix of its IPv6 address.
+// addressKey returns the client's IPv4 address, or the /64 prefix of its IPv6 address.
 func (g *Guard) addressKey(r *http.Request) string {
 	client := forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader)
 	if !client.IsValid() {

@@ -7,7 +7,7 @@
 //	             ├─ refused:      429 problem+json; Retry-After unless the cost exceeds the capacity
 //	             ├─ blocked:      403
 //	             ├─ no valid key: 400
-//	             └─ no decision:  as OnFailure says: next handler, 503, or 500 for a mistake such as an unknown limit
+//	             └─ no decision:  as OnFailure says: next handler or 503; a mistake such as an unknown limit never passes
 package middleware
 
 import (
@@ -28,8 +28,7 @@ type Fallback int
 
 // The zero Fallback is invalid, so that applications must choose explicitly.
 const (
-	// FailOpen admits the request without a limit, even if the cause is a mistake such as a
-	// misspelled limit. Prefer [FailOpenOnOutage].
+	// FailOpen decides like [FailOpenOnOutage].
 	FailOpen Fallback = iota + 1
 
 	// FailClosed rejects the request with 503.
@@ -41,18 +40,14 @@ const (
 	FailOpenOnOutage
 )
 
-// Config says which requests are limited, and by what. Limit and OnFailure are required.
-//
-// Without Key and Keys, the key is the client's address (for IPv6, its /64 or the limit's
-// ipv6_prefix). However, each key is read from the request as its limit's config says if
-// ConfiguredKeys is set, or if the limits have conditions, several key names, or a key with query,
-// cookie, host or lowercase.
+// Config says which requests are limited, and by what. Limit and OnFailure are required, and so is
+// exactly one of Key, Keys, ConfiguredKeys and ByAddress.
 type Config struct {
 	Limit     string                                  // the limit or group that requests count against
 	Key       func(r *http.Request) string            // returns the request's key; "" is rejected with 400
 	Keys      func(r *http.Request) map[string]string // returns named keys, such as org and user, instead of Key; "" is valid if its limits are skipped
 	Cost      int64                                   // tokens for each request; 0 means 1
-	OnFailure Fallback                                // applies when there is no decision, as in an outage or for an unknown limit
+	OnFailure Fallback                                // applies when there is no decision, as in an outage
 	Logger    *slog.Logger                            // logs failed checks, at most every ten seconds; nil means slog.Default()
 
 	// Amounts returns what a request uses of the amounts that limits count, such as tokens. A limit
@@ -64,15 +59,18 @@ type Config struct {
 	// caller. If Size is nil, or returns 0 and "", the configured maximum applies.
 	Size func(r *http.Request) (capacity int64, refillRate string)
 
-	// ConfiguredKeys reads each key from the request as its limit's config says, instead of Key and
-	// Keys.
+	// ConfiguredKeys reads each key from the request as its limit's config says. A client can
+	// choose its headers, so authentication must set or verify those that are keys.
 	ConfiguredKeys bool
+
+	// ByAddress counts by the client's address, whatever key the config names. For IPv6, that is
+	// its /64 or the limit's ipv6_prefix.
+	ByAddress bool
 
 	// TrustedProxies are the proxies whose X-Forwarded-For gives the client's address. A Unix
 	// socket counts as 127.0.0.1. An empty, non-nil list trusts no proxy. Later middleware inherits
-	// the resulting address. If the list is nil, the client is the connection's peer, except when
-	// keys are read from the request as the limits' config says (see Config), in which case the
-	// node's trusted_proxies apply.
+	// the resulting address. If the list is nil, the client is the connection's peer, except with
+	// ConfiguredKeys, where the node's trusted_proxies apply.
 	TrustedProxies []netip.Prefix
 
 	// Skip lets a request pass without a limit if it returns true. It may be nil.
@@ -154,6 +152,15 @@ func (c *Config) Params(r *http.Request) map[string]string {
 	return params
 }
 
+func (c *Config) keySources() (n int) {
+	for _, set := range [...]bool{c.Key != nil, c.Keys != nil, c.ConfiguredKeys, c.ByAddress} {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
 // Check returns an error if the Config is incomplete or contradictory.
 func (c *Config) Check() error {
 	switch {
@@ -161,10 +168,11 @@ func (c *Config) Check() error {
 		return errors.New("Config.Limit is not set: specify a limit or group")
 	case c.OnFailure < FailOpen || c.OnFailure > FailOpenOnOutage:
 		return errors.New("Config.OnFailure is not set: choose FailOpenOnOutage or FailClosed")
-	case c.Key != nil && c.Keys != nil:
-		return errors.New("Config.Key and Config.Keys are mutually exclusive")
-	case c.ConfiguredKeys && (c.Key != nil || c.Keys != nil):
-		return errors.New("Config.ConfiguredKeys cannot be combined with Key or Keys")
+	case c.keySources() == 0:
+		return errors.New("Config has no key: set ConfiguredKeys: true to read the keys as the nodes' config defines them, " +
+			"ByAddress: true to count by the client's address, or Key or Keys to a function of the request")
+	case c.keySources() > 1:
+		return errors.New("Config.Key, Keys, ConfiguredKeys and ByAddress are mutually exclusive: set only one")
 	case c.Cost != 0 && c.CostFunc != nil:
 		return errors.New("Config.Cost and Config.CostFunc are mutually exclusive")
 	case c.Cost < 0:

@@ -236,7 +236,7 @@ func TestLoginRecipe(t *testing.T) {
 
 func TestCountSeesTheStatusOfGin(t *testing.T) {
 	limiter := connect(t, process.Start(t, process.Options{Config: limits}), client.FailClosed)
-	failures, router := limiter.MiddlewareFor(middleware.Config{Limit: "login-account", Count: middleware.Failed}), gin.New()
+	failures, router := limiter.MiddlewareFor(middleware.Config{Limit: "login-account", ByAddress: true, Count: middleware.Failed}), gin.New()
 	router.POST("/login", func(c *gin.Context) {
 		failures(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { c.Next() })).ServeHTTP(c.Writer, c.Request)
 		c.Abort()

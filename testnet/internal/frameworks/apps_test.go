@@ -37,7 +37,7 @@ type app struct {
 // rule is the options of one middleware.
 type rule struct {
 	Limit      string   `json:"limit"`
-	Key        string   `json:"key,omitempty"`
+	Key        string   `json:"key"`
 	Count      string   `json:"count,omitempty"`
 	Skip       bool     `json:"skip,omitempty"`
 	OnDenied   bool     `json:"on_denied,omitempty"`
@@ -180,7 +180,7 @@ func hello(w http.ResponseWriter, r *http.Request) {
 
 func (o rule) config(log *slog.Logger) middleware.Config {
 	cfg := middleware.Config{
-		Limit: o.Limit, OnFailure: middleware.FailClosed, Logger: log, ConfiguredKeys: o.Key == "config",
+		Limit: o.Limit, OnFailure: middleware.FailClosed, Logger: log, ConfiguredKeys: o.Key == "config", ByAddress: o.Key == "address",
 		TrustedProxies: o.networks(), ClientAddressHeader: o.Header, Fallback: middleware.FallbackLimit(o.Fallback),
 		Count: map[string]func(int) bool{"failed": middleware.Failed, "successful": middleware.Successful}[o.Count],
 		Skip:  func(r *http.Request) bool { return o.Skip && r.Header.Get("X-Skip") != "" },

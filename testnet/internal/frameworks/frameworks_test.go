@@ -43,6 +43,7 @@ limits:
   - {name: by-address, key: ip, capacity: 2, window: lifetime}
   - {name: roomy, key: ip, capacity: 1000, window: lifetime}
   - {name: per-org, key: org, capacity: 2, refill_rate: 1/d}
+  - {name: org-when, key: org, capacity: 2, refill_rate: 1/d, unless: {path: /address-when/other}}
   - {name: two, capacity: 2, window: lifetime}
   - {name: sized, key: ip, capacity: 100, refill_rate: 100, sized_by: caller}
   - {name: exact, key: ip, capacity: 2, window: lifetime, strict: true}

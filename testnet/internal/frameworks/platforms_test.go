@@ -118,15 +118,15 @@ func TestHostingPlatforms(t *testing.T) {
 	tier.Integration(t)
 	routes := map[string][]rule{
 		"plain":     {{Limit: "by-address", Key: "config"}},
-		"outside":   {{Limit: "outside"}},
+		"outside":   {{Limit: "outside", Key: "config"}},
 		"own-key":   {{Limit: "outside-user", Key: "number", Header: "X-Real-IP"}},
-		"header":    {{Limit: "by-address", Header: "X-Real-IP"}},
-		"health":    {{Limit: "roomy", Header: "X-Real-IP"}},
+		"header":    {{Limit: "by-address", Key: "address", Header: "X-Real-IP"}},
+		"health":    {{Limit: "roomy", Key: "address", Header: "X-Real-IP"}},
 		"untrusted": {{Limit: "outside-user", Key: "number", Header: "X-Real-IP", Trusted: []string{"10.0.0.0/8"}}},
 	}
 	fronts := map[string]platform{}
 	for name, row := range readPlatformTable(t) {
-		for _, key := range []string{"", "config"} {
+		for _, key := range []string{"address", "config"} {
 			route := strings.ReplaceAll(name, " ", "") + key
 			row.Limit, row.Key = "by-address", key
 			routes[route] = []rule{row}
@@ -186,8 +186,8 @@ func TestWarningsAboutUvicorn(t *testing.T) {
 	tier.Integration(t)
 	t.Setenv("FORWARDED_ALLOW_IPS", "*")
 	a := startApp(t, "asgi", "http://"+startNode(t).HTTP, map[string][]rule{
-		"outside": {{Limit: "outside", Trusted: []string{"10.0.0.0/8"}}},
-		"header":  {{Limit: "roomy", Header: "X-Real-IP"}},
+		"outside": {{Limit: "outside", Key: "config", Trusted: []string{"10.0.0.0/8"}}},
+		"header":  {{Limit: "roomy", Key: "address", Header: "X-Real-IP"}},
 	})
 	a.expect(t, "outside", forwardedFor("100.64.0.1", "10.0.0.1"), 200, 200, 200)
 	a.expectWarnings(t)

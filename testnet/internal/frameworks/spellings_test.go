@@ -161,7 +161,7 @@ func startRoutes(t *testing.T, flavor, nodeURL string) string {
 		nested.Handle("POST /token", serve("token"))
 		mux.Handle("/api/v1/", http.StripPrefix("/api/v1", nested))
 		mux.Handle("POST /flats/{id}/lock", serve("lock"))
-		server := &http.Server{Handler: remote.MiddlewareFor(middleware.Config{Limit: "site"})(mux)}
+		server := &http.Server{Handler: remote.MiddlewareFor(middleware.Config{Limit: "site", ConfiguredKeys: true})(mux)}
 		go func() { _ = server.Serve(tcp) }()
 		t.Cleanup(func() { _ = server.Close() })
 	case "fastapi", "django":

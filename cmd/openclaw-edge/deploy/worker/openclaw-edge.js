@@ -85,10 +85,14 @@ const settleDelays = [2_500, 4_000, 8_000, 8_000];
  */
 
 /** @param {Config} config */
-export function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
+export function limiter({ nodes, limit, onFailure, token, timeout, fallback, ...unknown }) {
+  rejectUnknown(unknown, "nodes, limit, onFailure, token, timeout and fallback");
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
     throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
+  // Otherwise every call would look like an outage.
+  if (/[^ -~]/.test(token?.trimEnd() ?? "")) throw new TypeError("limiter: token must be printable ASCII");
+  if (!nodes.every((node) => /^https?:\/\/[^/@]+(\/|$)/i.test(node))) throw new TypeError("limiter: each node must be a URL such as https://edge-1.example:8443");
   const log = throttledLog();
   const newCluster = () => new Cluster(nodes, { token, timeout }, log);
   const cluster = newCluster();
@@ -379,6 +383,12 @@ async function retrySettlement(attempt) {
   throw new Error("no node has responded");
 }
 
+/** @param {object} unknown  Options that nothing has read. @param {string} known */
+function rejectUnknown(unknown, known) {
+  const [name] = Object.keys(unknown);
+  if (name) throw new TypeError(`openclaw-edge: unknown option ${name}; the options are ${known}`);
+}
+
 /** @param {number | Amounts} used @returns {Amounts} */
 const byName = (used) => (typeof used === "number" ? { used } : used);
 
@@ -390,7 +400,8 @@ const query = (amounts) => Object.entries(amounts).map(([name, n]) => `${name}=$
  * A key is hashed if it is secret, too long, or a dot segment.
  * @param {Options} who
  */
-async function nameOf({ key = "", keys, hash }) {
+async function nameOf({ key = "", keys, hash, ...unknown }) {
+  rejectUnknown(unknown, "key, keys, hash, cost, amounts and, for reserve, ttl");
   if (!Object.values(keys ?? { key }).every(Boolean)) throw new TypeError("openclaw-edge: a key is missing or empty");
   if (keys) {
     const query = new URLSearchParams(keys);
@@ -416,6 +427,8 @@ async function post(url, headers, signal) {
   /** @type {any} */
   const body = await response.json().catch(() => ({}));
   if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
+  const refused = status >= 400 && status < 500 && ![408, 429].includes(status); // neither is a gateway's refusal
+  if (refused && !body.detail) Object.assign(body, { detail: `${status} from ${url.origin}; check its URL and the token`, code: "no_route" });
   if (status === 503 && body.code === "loading") throw new Error(body.detail);
   if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
   return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };

@@ -6,7 +6,7 @@ const [limiter, url] = process.argv.slice(2);
 const app = express();
 if (limiter === "openclaw") {
   const { rateLimit } = await import("../src/express.js");
-  app.use(rateLimit({ nodes: [url], limit: "per-ip", onFailure: "closed", timeout: 1000 }));
+  app.use(rateLimit({ nodes: [url], limit: "per-ip", key: "address", onFailure: "closed", timeout: 1000 }));
 } else {
   const { rateLimit } = await import("express-rate-limit");
   const { RedisStore } = await import("rate-limit-redis");

@@ -21,6 +21,9 @@ const scheduler_js_1 = require("./scheduler.js");
 const symbols_js_1 = require("./symbols.js");
 const unread_js_1 = require("./unread.js");
 const waiting_js_1 = require("./waiting.js");
+const costOptions = ["cost", "amounts", "capacity", "refillRate", "idempotencyKey"];
+const waitOptions = [...costOptions, "maxWait", "queue", "signal"];
+const scopeOptions = [...waitOptions, "ttl"];
 class Client {
     #cluster;
     #scheduler;
@@ -44,7 +47,8 @@ class Client {
             throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
         if (!Number.isInteger(maxWaits) || maxWaits < 1)
             throw new TypeError("openclaw-edge: maxWaits must be a positive integer");
-        (0, options_js_1.warnOfUnknown)(config, options_js_1.clientOptions);
+        (0, options_js_1.rejectUnknown)(config, options_js_1.clientOptions);
+        (0, options_js_1.optionalFunction)("onError", onError);
         const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
         this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, symbols_js_1.connectWith));
         this.#scheduler = new scheduler_js_1.Scheduler(maxWaits);
@@ -61,17 +65,20 @@ class Client {
         return (0, decision_js_1.decideRequest)({ client: this, limit, learned: this.#learned }, request, options);
     }
     async take(limit, key, options = {}) {
+        (0, options_js_1.rejectUnknown)(options, costOptions);
         return this.#take(limit, await callOf("take", limit, key, options));
     }
     async refund(limit, key, options = {}) {
+        (0, options_js_1.rejectUnknown)(options, waitOptions);
         await this.#refund(await callOf("take", limit, key, options));
     }
     async wait(limit, key, options) {
         const deadline = (0, waiting_js_1.deadlineOf)(options?.maxWait);
+        (0, options_js_1.rejectUnknown)(options, waitOptions);
         const { queue, signal } = options;
         const discard = (late) => this.#undo.get(late)?.();
         if (!queue)
-            return (0, waiting_js_1.repeat)(() => this.take(limit, key, options), { deadline, signal }, discard);
+            return (0, waiting_js_1.repeat)(async () => this.#take(limit, await callOf("take", limit, key, options)), { deadline, signal }, discard);
         const call = await callOf("take", limit, key, options);
         const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
         const waiter = new queue_js_1.Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
@@ -101,6 +108,7 @@ class Client {
     async reserve(limit, key, options, work) {
         if (typeof work !== "function")
             throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
+        (0, options_js_1.rejectUnknown)(options, scopeOptions);
         const ttl = (0, request_js_1.whole)("ttl", options.ttl ?? 60_000);
         const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key, [...(0, request_js_1.costParams)(options), `ttl=${ttl}ms`]);
         const { queue, signal, maxWait = queue ? Infinity : 0 } = options;
@@ -171,6 +179,7 @@ class Client {
         return outcome;
     }
     async charge(limit, key, options) {
+        (0, options_js_1.rejectUnknown)(options, costOptions);
         const call = await callOf("charge", limit, key, options);
         call.key ??= (0, idempotency_js_1.generateKey)();
         const body = await this.#fetch({ ...call, once: true });
@@ -186,6 +195,7 @@ class Client {
             throw new errors_js_1.UnavailableError("openclaw-edge: the charge is not applied yet");
     }
     async reset(limit, key, options = {}) {
+        (0, options_js_1.rejectUnknown)(options, ["idempotencyKey"]);
         const body = await this.#fetch({ method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reset", limit), key), key: (0, idempotency_js_1.ownKey)(options), once: true });
         if (options.idempotencyKey)
             return body;

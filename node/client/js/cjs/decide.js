@@ -14,30 +14,34 @@ const symbols_js_1 = require("./symbols.js");
 const unlisted_js_1 = require("./unlisted.js");
 const maxAttempts = 3;
 const keyed = "idempotency_key";
+const keyRequired = `key is required: write key: "config" to read the keys as the nodes' config defines them, ` +
+    `key: "address" to count by the client's address, or set key or keys to a function of the request`;
 exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader", "fallback"];
 function decider(options, { client, limit, learned, trust, refunds }) {
     const { keys, cost, amounts, capacity, refillRate, fallback = null } = options;
     const prefix = (0, request_js_1.prefixOf)("take", limit);
     const configured = options.key === "config";
-    const key = options.key === "config" ? undefined : options.key;
+    const byAddress = options.key === "address";
+    const key = typeof options.key === "function" ? options.key : undefined;
     const custom = key ?? keys;
-    if ((options.key && keys) || (custom !== undefined && typeof custom !== "function")) {
-        throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
-    }
+    if (options.key !== undefined && keys !== undefined)
+        throw new TypeError("openclaw-edge: set key or keys, but not both");
+    if (!configured && !byAddress && typeof custom !== "function")
+        throw new TypeError(`openclaw-edge: ${keyRequired}`);
     const skip = (0, options_js_1.optionalFunction)("skip", options.skip);
     const readClient = (0, platform_js_1.headerReader)(options.clientAddressHeader, trust);
     if ((capacity === undefined) !== (refillRate === undefined))
-        (0, options_js_1.warnOnce)("capacity and refillRate are ignored unless both are set");
+        throw new TypeError("openclaw-edge: set both capacity and refillRate, or neither");
     const sized = capacity !== undefined && refillRate !== undefined;
     const decideLocally = fallback === null ? undefined : (0, fallback_js_1.localDecider)(fallback, { client, limit, trust, configured });
-    const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+    const subject = `${configured ? "config" : keys ? "keys" : "key"} ${limit}`;
     const keysSubject = `read by ${subject}`;
     async function take({ who, price, incoming, preflight }) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
-        const hints = (custom ? "" : keyAddress(who, incoming)) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+        const hints = (byAddress ? keyAddress(who, incoming) : "") + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
         for (let attempt = 1;; attempt++) {
             const needs = learned.get(subject) ?? [];
-            const description = (0, describe_js_1.describe)(incoming, needs, !custom) + hints;
+            const description = (0, describe_js_1.describe)(incoming, needs, options.key) + hints;
             if (path.length + description.length > describe_js_1.maxDescribed)
                 throw tooLarge();
             try {
@@ -54,12 +58,6 @@ function decider(options, { client, limit, learned, trust, refunds }) {
             }
         }
     }
-    function checkAddress(incoming, { allowed, body }, isDefaultKey) {
-        if (isDefaultKey && body.unused_key)
-            (0, options_js_1.warnOnce)(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-        if (incoming.client || (isDefaultKey && !incoming.unkeyed))
-            (0, unlisted_js_1.detectProxy)(incoming, !allowed, trust);
-    }
     return async function decide(request, response, incoming) {
         readClient((request), incoming);
         const evaluate = (option) => (typeof option === "function" ? (option)(request, response) : option);
@@ -67,7 +65,7 @@ function decider(options, { client, limit, learned, trust, refunds }) {
         const read = preflight ? (option) => Promise.resolve(option).then(evaluate).catch(() => { }) : evaluate;
         if (skip && (await read(skip)))
             return { headers: {} };
-        const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
+        const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured ? {} : (0, address_js_1.addressKey)(addressOf(incoming));
         if (!who && !preflight)
             return unidentified();
         const incomplete = !who || (keys && (!Object.values(who).every(Boolean) || (preflight && Object.keys(who).length === 0)));
@@ -85,8 +83,8 @@ function decider(options, { client, limit, learned, trust, refunds }) {
                 const local = decideLocally(custom && who, incoming, learned.get(keysSubject) ?? []);
                 return { ...verdictOf(local.result), refund: local.refund };
             }
-            if (!custom && !result.degraded)
-                checkAddress(incoming, result, !configured && !needs);
+            if (!custom && !result.degraded && (incoming.client || (byAddress && !incoming.unix)))
+                (0, unlisted_js_1.detectProxy)(incoming, !result.allowed, trust);
             const verdict = verdictOf(result);
             if (observe)
                 verdict.observe = observe;
@@ -110,9 +108,11 @@ function decider(options, { client, limit, learned, trust, refunds }) {
 const isRequestError = (error) => (error)?.name === "RequestError";
 const isProxyRejection = (error) => isRequestError(error) && error.status === 400 && error.detail === errors_js_1.noDetail;
 const tooLarge = () => new errors_js_1.RequestError(431, "the request is too large to describe");
-const defaultKey = ({ client, peer }) => (0, address_js_1.addressKey)(client ? (0, address_js_1.withoutPort)(client) : peer) || {};
-function keyAddress(key, { client, peer }) {
-    return typeof key === "string" && key.endsWith("/64") ? `&key_address=${(0, protocol_js_1.encode)((0, address_js_1.plainAddress)((0, address_js_1.withoutPort)(client || peer)))}` : "";
+function addressOf({ client, peer, unix, header }) {
+    return (0, address_js_1.withoutPort)(client || (unix ? (0, address_js_1.clientBehind)(peer, header("x-forwarded-for"), (hop) => hop === address_js_1.loopback) : peer));
+}
+function keyAddress(key, incoming) {
+    return typeof key === "string" && key.endsWith("/64") ? `&key_address=${(0, protocol_js_1.encode)((0, address_js_1.plainAddress)(addressOf(incoming)))}` : "";
 }
 function validKey(key) {
     if (typeof key?.toHexString === "function")

@@ -9,7 +9,7 @@ const stack_js_1 = require("./stack.js");
 const trust_js_1 = require("./trust.js");
 const known = [...decide_js_1.ruleOptions, "peer", "trustedProxies"];
 async function decideRequest(context, request, options) {
-    (0, options_js_1.warnOfUnknown)(options, known);
+    (0, options_js_1.rejectUnknown)(options, known);
     const decide = (0, decide_js_1.decider)(options, { ...context, trust: "trustedProxies", refunds: "possible" });
     const incoming = incomingOf(request);
     const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;

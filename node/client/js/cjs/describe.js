@@ -8,9 +8,9 @@ exports.maxDescription = 8000;
 exports.maxDescribed = 28_000;
 const maxRaw = 1024;
 const maxPairs = 1000;
-function describe(request, needs, autoKeys) {
-    let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
-    if (request.client && (autoKeys || needs.includes("peer")))
+function describe(request, needs, key) {
+    let form = `${key === "config" ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
+    if (request.client && (typeof key === "string" || needs.includes("peer")))
         form += `&client=${escape((0, address_js_1.plainAddress)(request.client))}`;
     if (needs.includes("peer") && request.isReplaced?.())
         form += "&peer_replaced=1";

@@ -20,7 +20,7 @@ function rateLimit(options) {
         const incoming = (0, incoming_js_1.fromNode)(seenByNode, request.ip, trustsProxies ? () => false : undefined);
         if (trustsProxies)
             incoming.trustsPeer = () => ipFrom(request, incoming.peer, { "x-forwarded-for": "0.0.0.0" }) === "0.0.0.0";
-        if (trustsProxies && incoming.unkeyed)
+        if (trustsProxies && incoming.unix && !request.ip)
             incoming.client = ipFrom(request, address_js_1.loopback, raw.headers);
         incoming.appHost = () => request.hostname;
         incoming.appPaths = () => [request.url, (0, describe_js_1.below)(request.url, request.server.prefix)];

@@ -9,8 +9,8 @@ const decide_js_1 = require("./decide.js");
 const options_js_1 = require("./options.js");
 const counted = { failed: (status) => status >= 400, successful: (status) => status < 400 };
 function guard(options, framework) {
+    (0, options_js_1.rejectUnknown)(options, ["limit", ...decide_js_1.ruleOptions, "count", "onDenied", ...(framework.options ?? []), ...("client" in options ? ["client"] : options_js_1.clientOptions)]);
     const client = "client" in options ? options.client : new client_js_1.Client(pick(options, options_js_1.clientOptions));
-    (0, options_js_1.warnOfUnknown)(options, ["limit", ...decide_js_1.ruleOptions, "count", "onDenied", ...(framework.options ?? []), ...("client" in options ? ["client"] : options_js_1.clientOptions)]);
     const counts = (0, options_js_1.optionalFunction)("count", (typeof options.count === "string" && counted[options.count]) || options.count, '"failed", "successful" or ');
     const decide = (0, decide_js_1.decider)(options, { client, limit: options.limit, learned: new Map(), trust: framework.trust, refunds: counts && "likely" });
     if (!counts)

@@ -26,7 +26,6 @@ function rateLimit(options) {
         const incoming = (0, incoming_js_1.fromFetch)(c.req.raw, address || (unix || unconnected ? address_js_1.loopback : ""), raw?.rawHeaders);
         const { target } = incoming;
         incoming.unix = unix;
-        incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
         if (options.peer && address)
             incoming.isReplaced = () => (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
         incoming.target = raw?.url ?? target;

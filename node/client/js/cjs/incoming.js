@@ -26,7 +26,7 @@ function fromNode(req, ip, trusts) {
         client = (0, address_js_1.clientBehind)(peer, header("x-forwarded-for"), trusts);
     const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
     const trustsPeer = trusts && (() => trusts(peer, 0));
-    return { peer, unix: local, trustsPeer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+    return { peer, unix: local, trustsPeer, hasBody, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
 function fromExpress(req) {
     const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;

@@ -2,7 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.clientOptions = void 0;
 exports.warnOnce = warnOnce;
-exports.warnOfUnknown = warnOfUnknown;
+exports.rejectUnknown = rejectUnknown;
 exports.optionalFunction = optionalFunction;
 const hints = {
     keyGenerator: "use key",
@@ -24,17 +24,19 @@ function warnOnce(message) {
     warned.add(message);
     console.warn(`openclaw-edge: ${message}`);
 }
-function warnOfUnknown(options, known) {
+function rejectUnknown(options, known) {
+    if (typeof options !== "object" || options === null)
+        throw new TypeError(`openclaw-edge: the options must be an object, with any of ${known.join(", ")}`);
     for (const name of Object.keys(options)) {
         if (known.includes(name))
             continue;
         const elsewhere = exports.clientOptions.includes(name) ? "set it on the client" : `the options are ${known.join(", ")}`;
-        warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
+        throw new TypeError(`openclaw-edge: unknown option ${name}; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
     }
 }
 function optionalFunction(name, option, alternatives = "") {
     if (typeof option === "function")
         return (option);
     if (option !== undefined)
-        warnOnce(`the option ${name} is ignored; it must be ${alternatives}a function`);
+        throw new TypeError(`openclaw-edge: the option ${name} must be ${alternatives}a function`);
 }

@@ -8,7 +8,7 @@ const isDecision = (body, status) => (status === 200 && body.allowed === true) |
 exports.isDecision = isDecision;
 function resultOf(limit, { status, headers, body }) {
     const allowed = status < 300;
-    const wait = body.retry_after_ms < never ? body.retry_after_ms : Infinity;
+    const wait = (body.retry_after_ms ?? never) === never ? Infinity : body.retry_after_ms;
     if (headers["x-ratelimit-ignored"] === "idempotency_key")
         delete headers["x-ratelimit-ignored"];
     return {

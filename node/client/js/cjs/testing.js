@@ -82,7 +82,7 @@ function denied({ reason, retryAfterMs }, body) {
     if (reason === "blocked" || reason === "exceeds_capacity")
         return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
     const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
-    return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+    return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: retryAfterMs < Infinity ? retryAfterMs : 2 ** 31 - 1 }, headers);
 }
 function problemOf({ operation, key, params }, described) {
     if (Number(params.cost ?? params.used) > 1e12)

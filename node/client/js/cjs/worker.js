@@ -8,10 +8,15 @@ const idleAfter = 5_000;
 const longest = 10_000;
 const most = 10_000;
 const settleDelays = [2_500, 4_000, 8_000, 8_000];
-function limiter({ nodes, limit, onFailure, token, timeout, fallback }) {
+function limiter({ nodes, limit, onFailure, token, timeout, fallback, ...unknown }) {
+    rejectUnknown(unknown, "nodes, limit, onFailure, token, timeout and fallback");
     if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
         throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
     }
+    if (/[^ -~]/.test(token?.trimEnd() ?? ""))
+        throw new TypeError("limiter: token must be printable ASCII");
+    if (!nodes.every((node) => /^https?:\/\/[^/@]+(\/|$)/i.test(node)))
+        throw new TypeError("limiter: each node must be a URL such as https://edge-1.example:8443");
     const log = throttledLog();
     const newCluster = () => new Cluster(nodes, { token, timeout }, log);
     const cluster = newCluster();
@@ -271,9 +276,15 @@ async function retrySettlement(attempt) {
     }
     throw new Error("no node has responded");
 }
+function rejectUnknown(unknown, known) {
+    const [name] = Object.keys(unknown);
+    if (name)
+        throw new TypeError(`openclaw-edge: unknown option ${name}; the options are ${known}`);
+}
 const byName = (used) => (typeof used === "number" ? { used } : used);
 const query = (amounts) => Object.entries(amounts).map(([name, n]) => `${name}=${Math.ceil(n)}`).join("&");
-async function nameOf({ key = "", keys, hash }) {
+async function nameOf({ key = "", keys, hash, ...unknown }) {
+    rejectUnknown(unknown, "key, keys, hash, cost, amounts and, for reserve, ttl");
     if (!Object.values(keys ?? { key }).every(Boolean))
         throw new TypeError("openclaw-edge: a key is missing or empty");
     if (keys) {
@@ -296,6 +307,9 @@ async function post(url, headers, signal) {
     const body = await response.json().catch(() => ({}));
     if ([413, 414, 431].includes(status))
         body.detail ??= `${status}`;
+    const refused = status >= 400 && status < 500 && ![408, 429].includes(status);
+    if (refused && !body.detail)
+        Object.assign(body, { detail: `${status} from ${url.origin}; check its URL and the token`, code: "no_route" });
     if (status === 503 && body.code === "loading")
         throw new Error(body.detail);
     if (status === 500 || !(body.detail || "allowed" in body || "id" in body))

@@ -8,7 +8,7 @@ import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./
 import { Lease, Meter } from "./lease.js";
 import { throttledLog } from "./log.js";
 import { Observer } from "./observe.js";
-import { clientOptions, warnOfUnknown } from "./options.js";
+import { clientOptions, optionalFunction, rejectUnknown } from "./options.js";
 import { pauseQueue, reportToQueue, Waiter } from "./queue.js";
 import { lookupCall, rankingCall, readRatings, sendVote, voteCall } from "./ratings.js";
 import { release, releaseJob } from "./release.js";
@@ -18,6 +18,10 @@ import { Scheduler } from "./scheduler.js";
 import { connectWith, fallbackBuckets, takeDescribed } from "./symbols.js";
 import { UnreadResponses } from "./unread.js";
 import { claimOf, deadlineOf, repeat, repeatInLine } from "./waiting.js";
+
+const costOptions = ["cost", "amounts", "capacity", "refillRate", "idempotencyKey"];
+const waitOptions = [...costOptions, "maxWait", "queue", "signal"];
+const scopeOptions = [...waitOptions, "ttl"];
 
 /**
  * @typedef {import("./request.js").Key} Key
@@ -63,7 +67,8 @@ export class Client {
     if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1)) throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
     if (/[^ -~]/.test(token)) throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
     if (!Number.isInteger(maxWaits) || maxWaits < 1) throw new TypeError("openclaw-edge: maxWaits must be a positive integer");
-    warnOfUnknown(config, clientOptions);
+    rejectUnknown(config, clientOptions);
+    optionalFunction("onError", onError);
     const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
     this.#cluster = new Cluster(nodes.map(nodeURL), options, Reflect.get(config, connectWith));
     this.#scheduler = new Scheduler(maxWaits);
@@ -81,7 +86,7 @@ export class Client {
    * Decides an HTTP request as middleware does. Unlike `take`, it applies the limits' conditions and configured keys.
    * @template {import("./decision.js").AnyRequest} R
    * @param {string} limit @param {R} request  A Fetch request, or one of Node.js or Express.
-   * @param {import("./decision.js").RequestOptions<R>} [options]
+   * @param {import("./decision.js").RequestOptions<R>} options
    * @returns {Promise<import("./decision.js").Decision>}
    */
   decideRequest(limit, request, options = {}) {
@@ -90,6 +95,7 @@ export class Client {
 
   /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
   async take(limit, key, options = {}) {
+    rejectUnknown(options, costOptions);
     return this.#take(limit, await callOf("take", limit, key, options));
   }
 
@@ -99,6 +105,7 @@ export class Client {
    * @param {string} limit @param {Key} key @param {Cost} options
    */
   async refund(limit, key, options = {}) {
+    rejectUnknown(options, waitOptions); // it also undoes a wait
     await this.#refund(await callOf("take", limit, key, options));
   }
 
@@ -111,9 +118,10 @@ export class Client {
    */
   async wait(limit, key, options) {
     const deadline = deadlineOf(options?.maxWait);
+    rejectUnknown(options, waitOptions);
     const { queue, signal } = options;
     const discard = (/** @type {Result} */ late) => this.#undo.get(late)?.();
-    if (!queue) return repeat(() => this.take(limit, key, options), { deadline, signal }, discard);
+    if (!queue) return repeat(async () => this.#take(limit, await callOf("take", limit, key, options)), { deadline, signal }, discard);
 
     const call = await callOf("take", limit, key, options);
     const bucket = await pathOf(prefixOf("reserve", limit), key); // takes and reservations share a line
@@ -169,6 +177,7 @@ export class Client {
    */
   async reserve(limit, key, options, work) {
     if (typeof work !== "function") throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
+    rejectUnknown(options, scopeOptions);
     const ttl = whole("ttl", options.ttl ?? 60_000);
     const path = await pathOf(prefixOf("reserve", limit), key, [...costParams(options), `ttl=${ttl}ms`]);
     const { queue, signal, maxWait = queue ? Infinity : 0 } = options;
@@ -237,6 +246,7 @@ export class Client {
 
   /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
   async charge(limit, key, options) {
+    rejectUnknown(options, costOptions);
     const call = await callOf("charge", limit, key, options);
     call.key ??= generateKey();
     const body = await this.#fetch({ ...call, once: true });
@@ -262,6 +272,7 @@ export class Client {
    */
   /** @param {string} limit @param {Key} key @param {{idempotencyKey?: string}} [options] @returns {Promise<Record<string, any> | void>} */
   async reset(limit, key, options = {}) {
+    rejectUnknown(options, ["idempotencyKey"]);
     const body = await this.#fetch({ method: "POST", path: await pathOf(prefixOf("reset", limit), key), key: ownKey(options), once: true });
     if (options.idempotencyKey) return body;
   }

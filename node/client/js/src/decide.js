@@ -1,10 +1,10 @@
 // The decision on an HTTP request, for Client.decideRequest and all middleware.
 
-import { addressKey, plainAddress, withoutPort } from "./address.js";
+import { addressKey, clientBehind, loopback, plainAddress, withoutPort } from "./address.js";
 import { describe, isPreflight, maxDescribed, maxDescription } from "./describe.js";
 import { RequestError, noDetail } from "./errors.js";
 import { localDecider } from "./fallback.js";
-import { optionalFunction, warnOnce } from "./options.js";
+import { optionalFunction } from "./options.js";
 import { headerReader } from "./platform.js";
 import { encode } from "./protocol.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
@@ -15,8 +15,9 @@ import { detectProxy } from "./unlisted.js";
  * @template Request
  * @template [Response=void]
  * @typedef {object} Rule
- * @property {"config" | ((request: Request, response: Response) => Identity | Promise<Identity>)} [key]  Returns the key. With "config", the
- *   keys are read from the request as the limits' `key` settings say. Default: the client's address, or "config" if the limits have conditions
+ * @property {"config" | "address" | ((request: Request, response: Response) => Identity | Promise<Identity>)} [key]  Required, unless `keys`
+ *   is set. A function returns the key. With "config", the keys are read from the request as the limits' `key` settings say. With "address",
+ *   every limit counts the client's address.
  * @property {(request: Request, response: Response) => Record<string, Identity> | Promise<Record<string, Identity>>} [keys]  Returns named keys,
  *   instead of `key`.
  * @property {number | ((request: Request, response: Response) => number | Promise<number>)} [cost]  With 0, only a block or a lockout denies. Default: 1
@@ -49,6 +50,8 @@ import { detectProxy } from "./unlisted.js";
 
 const maxAttempts = 3; // the config may change while the middleware learns what the limits need
 const keyed = "idempotency_key"; // among the needs, it says that a refund requires one
+const keyRequired = `key is required: write key: "config" to read the keys as the nodes' config defines them, ` +
+  `key: "address" to count by the client's address, or set key or keys to a function of the request`;
 export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight", "clientAddressHeader", "fallback"];
 
 /**
@@ -65,26 +68,26 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   const { keys, cost, amounts, capacity, refillRate, fallback = null } = options;
   const prefix = prefixOf("take", limit);
   const configured = options.key === "config";
-  const key = options.key === "config" ? undefined : options.key;
+  const byAddress = options.key === "address";
+  const key = typeof options.key === "function" ? options.key : undefined;
   const custom = key ?? keys;
-  if ((options.key && keys) || (custom !== undefined && typeof custom !== "function")) {
-    throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
-  }
+  if (options.key !== undefined && keys !== undefined) throw new TypeError("openclaw-edge: set key or keys, but not both");
+  if (!configured && !byAddress && typeof custom !== "function") throw new TypeError(`openclaw-edge: ${keyRequired}`);
   const skip = optionalFunction("skip", options.skip);
   const readClient = headerReader(options.clientAddressHeader, trust);
-  if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
+  if ((capacity === undefined) !== (refillRate === undefined)) throw new TypeError("openclaw-edge: set both capacity and refillRate, or neither");
   const sized = capacity !== undefined && refillRate !== undefined;
   const decideLocally = fallback === null ? undefined : localDecider(fallback, { client, limit, trust, configured });
-  const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+  const subject = `${configured ? "config" : keys ? "keys" : "key"} ${limit}`;
   const keysSubject = `read by ${subject}`;
 
   /** @param {Take} request */
   async function take({ who, price, incoming, preflight }) {
     const path = await pathOf(prefix, who, costParams(price));
-    const hints = (custom ? "" : keyAddress(who, incoming)) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+    const hints = (byAddress ? keyAddress(who, incoming) : "") + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
     for (let attempt = 1; ; attempt++) {
       const needs = learned.get(subject) ?? [];
-      const description = describe(incoming, needs, !custom) + hints;
+      const description = describe(incoming, needs, options.key) + hints;
       if (path.length + description.length > maxDescribed) throw tooLarge();
       try {
         return await client[takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
@@ -98,16 +101,6 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     }
   }
 
-  /**
-   * Warns of signs that the client's address is wrong, or is not the key that the application wants. If the node's trusted_proxies determine the
-   * address, that is left to the node.
-   * @param {import("./describe.js").Incoming} incoming @param {Result} result @param {boolean} isDefaultKey
-   */
-  function checkAddress(incoming, { allowed, body }, isDefaultKey) {
-    if (isDefaultKey && body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-    if (incoming.client || (isDefaultKey && !incoming.unkeyed)) detectProxy(incoming, !allowed, trust);
-  }
-
   /** @param {Request} request @param {Response} response @param {import("./describe.js").Incoming} incoming @returns {Promise<Verdict>} */
   return async function decide(request, response, incoming) {
     readClient(/** @type {object} */ (request), incoming);
@@ -117,7 +110,7 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
     /** @type {typeof evaluate} A preflight has no credentials, so a function that reads the user throws. */
     const read = preflight ? (option) => Promise.resolve(option).then(evaluate).catch(() => {}) : evaluate;
     if (skip && (await read(skip))) return { headers: {} };
-    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
+    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured ? {} : addressKey(addressOf(incoming));
     if (!who && !preflight) return unidentified();
     const incomplete = !who || (keys && (!Object.values(who).every(Boolean) || (preflight && Object.keys(who).length === 0)));
     const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
@@ -133,7 +126,8 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
         const local = decideLocally(custom && who, incoming, learned.get(keysSubject) ?? []);
         return { ...verdictOf(local.result), refund: local.refund };
       }
-      if (!custom && !result.degraded) checkAddress(incoming, result, !configured && !needs);
+      // If the node's trusted_proxies determine the address, the node warns instead.
+      if (!custom && !result.degraded && (incoming.client || (byAddress && !incoming.unix))) detectProxy(incoming, !result.allowed, trust);
       const verdict = verdictOf(result);
       if (observe) verdict.observe = observe;
       if (refunds && result.allowed && result.body.limit && !result.body.backup) {
@@ -160,16 +154,18 @@ const isProxyRejection = (error) => isRequestError(error) && error.status === 40
 
 const tooLarge = () => new RequestError(431, "the request is too large to describe");
 
-/** @param {import("./describe.js").Incoming} incoming */
-const defaultKey = ({ client, peer }) => addressKey(client ? withoutPort(client) : peer) || {};
+/** Without proxy settings, only the peer of a Unix socket is trusted. @param {import("./describe.js").Incoming} incoming */
+function addressOf({ client, peer, unix, header }) {
+  return withoutPort(client || (unix ? clientBehind(peer, header("x-forwarded-for"), (hop) => hop === loopback) : peer));
+}
 
 /**
- * Returns the field that names the address behind a default key, for limits with an ipv6_prefix
+ * Returns the field that names the address behind a key, for limits with an ipv6_prefix
  * above 64.
  * @param {import("./request.js").Key} key @param {import("./describe.js").Incoming} incoming
  */
-function keyAddress(key, { client, peer }) {
-  return typeof key === "string" && key.endsWith("/64") ? `&key_address=${encode(plainAddress(withoutPort(client || peer)))}` : "";
+function keyAddress(key, incoming) {
+  return typeof key === "string" && key.endsWith("/64") ? `&key_address=${encode(plainAddress(addressOf(incoming)))}` : "";
 }
 
 /** Keys often come from parsed input, which a client can turn into an array or an object. @param {any} key @returns {string} */

@@ -3,7 +3,7 @@
 import { clientBehind, namesVisitor, networkTest, withoutPort } from "./address.js";
 import { decider, ruleOptions } from "./decide.js";
 import { fromExpress, fromFetch, onWorkers } from "./incoming.js";
-import { warnOfUnknown, warnOnce } from "./options.js";
+import { rejectUnknown, warnOnce } from "./options.js";
 import { mergeHeaders } from "./stack.js";
 import { checkTrust } from "./trust.js";
 
@@ -43,7 +43,7 @@ const known = [...ruleOptions, "peer", "trustedProxies"];
  * @param {R} request @param {RequestOptions<R>} options @returns {Promise<Decision>}
  */
 export async function decideRequest(context, request, options) {
-  warnOfUnknown(options, known);
+  rejectUnknown(options, known);
   const decide = decider(options, { ...context, trust: "trustedProxies", refunds: "possible" });
   const incoming = incomingOf(request);
   const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;

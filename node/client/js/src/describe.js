@@ -17,7 +17,6 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
  * @property {boolean} [unix]  The connection is over a Unix socket.
  * @property {() => boolean} [isReplaced]  Reports whether the application has passed a visitor's address as the peer.
- * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
@@ -28,10 +27,10 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
 
-/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
-export function describe(request, needs, autoKeys) {
-  let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(plainAddress(request.peer))}`;
-  if (request.client && (autoKeys || needs.includes("peer"))) form += `&client=${escape(plainAddress(request.client))}`;
+/** @param {Incoming} request @param {string[]} needs @param {unknown} key  The middleware's option. */
+export function describe(request, needs, key) {
+  let form = `${key === "config" ? "keys=auto&" : ""}peer=${escape(plainAddress(request.peer))}`;
+  if (request.client && (typeof key === "string" || needs.includes("peer"))) form += `&client=${escape(plainAddress(request.client))}`;
   if (needs.includes("peer") && request.isReplaced?.()) form += "&peer_replaced=1";
   for (const name of needs) {
     if (name === "peer" || name === "keys") continue;

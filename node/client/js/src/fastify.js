@@ -23,7 +23,7 @@ export function rateLimit(options) {
     const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket, stream: Reflect.get(raw, "stream") };
     const incoming = fromNode(seenByNode, request.ip, trustsProxies ? () => false : undefined);
     if (trustsProxies) incoming.trustsPeer = () => ipFrom(request, incoming.peer, { "x-forwarded-for": "0.0.0.0" }) === "0.0.0.0";
-    if (trustsProxies && incoming.unkeyed) incoming.client = ipFrom(request, loopback, raw.headers);
+    if (trustsProxies && incoming.unix && !request.ip) incoming.client = ipFrom(request, loopback, raw.headers);
     incoming.appHost = () => request.hostname;
     incoming.appPaths = () => [request.url, below(request.url, request.server.prefix)];
     const verdict = await decide(request, reply, incoming);

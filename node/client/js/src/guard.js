@@ -2,7 +2,7 @@
 
 import { Client } from "./client.js";
 import { decider, ruleOptions } from "./decide.js";
-import { clientOptions, optionalFunction, warnOfUnknown } from "./options.js";
+import { clientOptions, optionalFunction, rejectUnknown } from "./options.js";
 
 /**
  * @template Request, Response
@@ -32,8 +32,8 @@ const counted = { failed: (/** @type {number} */ status) => status >= 400, succe
  * @returns {(request: Request, response: Response, incoming: import("./describe.js").Incoming) => Promise<Verdict>}
  */
 export function guard(options, framework) {
+  rejectUnknown(options, ["limit", ...ruleOptions, "count", "onDenied", ...(framework.options ?? []), ...("client" in options ? ["client"] : clientOptions)]);
   const client = "client" in options ? options.client : new Client(pick(options, clientOptions));
-  warnOfUnknown(options, ["limit", ...ruleOptions, "count", "onDenied", ...(framework.options ?? []), ...("client" in options ? ["client"] : clientOptions)]);
   const counts = optionalFunction("count", (typeof options.count === "string" && counted[options.count]) || options.count, '"failed", "successful" or ');
   const decide = decider(options, { client, limit: options.limit, learned: new Map(), trust: framework.trust, refunds: counts && "likely" });
   if (!counts) return decide;

@@ -37,7 +37,6 @@ export function rateLimit(options) {
     const incoming = fromFetch(c.req.raw, address || (unix || unconnected ? loopback : ""), raw?.rawHeaders);
     const { target } = incoming;
     incoming.unix = unix;
-    incoming.unkeyed = !address || (!options.peer && !raw && !onWorkers()); // on Bun and Deno too
     if (options.peer && address) incoming.isReplaced = () => namesVisitor(address, onWorkers() ? undefined : peerOf(c));
     incoming.target = raw?.url ?? target;
     incoming.appPaths = () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];

@@ -37,7 +37,7 @@ export function fromNode(req, ip, trusts) {
   if (trusts && local && !ip) client = clientBehind(peer, header("x-forwarded-for"), trusts); // frameworks do not take the socket for loopback
   const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
   const trustsPeer = trusts && (() => trusts(peer, 0));
-  return { peer, unix: local, trustsPeer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+  return { peer, unix: local, trustsPeer, hasBody, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
 
 /** It also accepts a plain request of Node.js. @param {import("express").Request} req */

@@ -1,4 +1,4 @@
-// Warnings about options that have no effect. They are no errors, so that an application that has one still starts.
+// The validation of options. One that would have no effect is an error.
 
 /** What to use instead of options of express-rate-limit and other limiters. @type {Record<string, string>} */
 const hints = {
@@ -27,16 +27,17 @@ export function warnOnce(message) {
 }
 
 /** @param {object} options @param {string[]} known */
-export function warnOfUnknown(options, known) {
+export function rejectUnknown(options, known) {
+  if (typeof options !== "object" || options === null) throw new TypeError(`openclaw-edge: the options must be an object, with any of ${known.join(", ")}`);
   for (const name of Object.keys(options)) {
     if (known.includes(name)) continue;
     const elsewhere = clientOptions.includes(name) ? "set it on the client" : `the options are ${known.join(", ")}`;
-    warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
+    throw new TypeError(`openclaw-edge: unknown option ${name}; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
   }
 }
 
 /** @param {string} name @param {unknown} option @param {string} [alternatives] @returns {((...args: any[]) => any) | undefined} */
 export function optionalFunction(name, option, alternatives = "") {
   if (typeof option === "function") return /** @type {() => any} */ (option);
-  if (option !== undefined) warnOnce(`the option ${name} is ignored; it must be ${alternatives}a function`);
+  if (option !== undefined) throw new TypeError(`openclaw-edge: the option ${name} must be ${alternatives}a function`);
 }

@@ -13,7 +13,7 @@
  * @property {Record<string, any>} body  The node's response.
  */
 
-const never = 2 ** 31 - 1; // as retry_after_ms
+const never = 2 ** 31 - 1; // as retry_after_ms; a longer wait has a larger value
 
 /** @param {any} body @param {number} status */
 export const isDecision = (body, status) => (status === 200 && body.allowed === true) || (status === 429 && body.allowed === false);
@@ -21,7 +21,7 @@ export const isDecision = (body, status) => (status === 200 && body.allowed === 
 /** @param {string} limit @param {import("./cluster.js").Answer} answer @returns {Result} */
 export function resultOf(limit, { status, headers, body }) {
   const allowed = status < 300;
-  const wait = body.retry_after_ms < never ? body.retry_after_ms : Infinity;
+  const wait = (body.retry_after_ms ?? never) === never ? Infinity : body.retry_after_ms;
   if (headers["x-ratelimit-ignored"] === "idempotency_key") delete headers["x-ratelimit-ignored"]; // not for the application's own clients
   return {
     allowed,

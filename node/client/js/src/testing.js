@@ -102,7 +102,7 @@ const outage = () => reply(503, { code: "not_applied", detail: "the fake was tol
 function denied({ reason, retryAfterMs }, body) {
   if (reason === "blocked" || reason === "exceeds_capacity") return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
   const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
-  return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+  return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: retryAfterMs < Infinity ? retryAfterMs : 2 ** 31 - 1 }, headers);
 }
 
 /** Returns why a node would reject a call, whatever its config. @param {FakeCall} call @param {boolean} described */

@@ -33,7 +33,7 @@ test("decideRequest parses each list once, until it is edited", async (t) => {
   const [peer, visitor] = [proxies.at(-1), "203.0.113.7"];
   /** @param {string[]} trustedProxies */
   async function clientBehind(trustedProxies) {
-    await client.decideRequest("l", new Request("http://app.test/", { headers: { "x-forwarded-for": visitor } }), { peer, trustedProxies });
+    await client.decideRequest("l", new Request("http://app.test/", { headers: { "x-forwarded-for": visitor } }), { key: "address", peer, trustedProxies });
     return client.calls.at(-1).key;
   }
   assert.deepEqual([await clientBehind(proxies), await clientBehind(["10.0.0.1"])], [visitor, peer]);

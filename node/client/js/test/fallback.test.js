@@ -37,7 +37,7 @@ function decide(client, { peer, hops = "", limit = "api", key, keys, cost, prefl
   return client.decideRequest(limit, new Request("http://shop.example/", { method: "OPTIONS", headers }), {
     peer, cost,
     fallback: { capacity: step.capacity ?? fallback.capacity, refillRate: step.rate ?? fallback.refillRate },
-    key: step.configured ? "config" : key === undefined ? undefined : () => key,
+    key: step.configured ? "config" : keys ? undefined : key === undefined ? "address" : () => key,
     keys: keys && (() => keys),
     skipPreflight: preflight,
     trustedProxies: ["10.0.0.0/8"],
@@ -61,7 +61,7 @@ for (const { name, needs, key_needs: keyNeeds, steps } of [...decisions, { name:
 test("a Unix socket is limited only if the application names the peer", async () => {
   const client = clientInOutage();
   const request = { method: "GET", url: "/", headers: {}, rawHeaders: [], socket: {} };
-  for (let i = 0; i < 6; i++) assert.ok((await client.decideRequest("api", request, { key: i < 3 ? "config" : undefined, fallback })).allowed);
+  for (let i = 0; i < 6; i++) assert.ok((await client.decideRequest("api", request, { key: i < 3 ? "config" : "address", fallback })).allowed);
   const named = { key: "config", fallback, peer: "192.0.2.1" };
   for (const want of [true, true, false]) assert.equal((await client.decideRequest("api", request, named)).allowed, want);
 });
@@ -77,7 +77,7 @@ test("rates are read as in the config", () => {
 });
 
 test("errors name the option", async () => {
-  const rejects = (option, message) => assert.throws(() => rateLimit({ client: new FakeClient(), limit: "api", fallback: option }), message);
+  const rejects = (option, message) => assert.throws(() => rateLimit({ client: new FakeClient(), limit: "api", key: "address", fallback: option }), message);
   for (const option of [true, 0, "10/m", { capacity: 1, refill_rate: 1 }]) rejects(option, /fallback must be/);
   for (const capacity of [undefined, 0, 1.5, "1", NaN, 1e12 + 1]) rejects({ capacity, refillRate: 1 }, /fallback\.capacity/);
   for (const refillRate of [undefined, 0, -1, NaN, Infinity, true, [1]]) rejects({ capacity: 1, refillRate }, /fallback\.refillRate/);

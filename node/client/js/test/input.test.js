@@ -43,7 +43,7 @@ test("a description has every spelling of a parameter or cookie", () => {
   const headers = { cookie: ['a=1; %73id = "x%41" ', "sid=%zz"], odd: ["\xff\r\n&"] };
   const request = { peer: "::ffff:203.0.113.7", method: "GET", target: "/a%2Fb?k=a+b;K=%ff#k=c&Only=1", header: (name) => headers[name] ?? [] };
   assert.equal(
-    describe(request, ["path", "peer", "query.k", "query.only", "cookie.sid", "header.odd", "header.none"], true),
+    describe(request, ["path", "peer", "query.k", "query.only", "cookie.sid", "header.odd", "header.none"], "config"),
     "keys=auto&peer=203.0.113.7&path=%2Fa%252Fb%23&query.k=a%20b&query.k=%FF&query.k=c&raw_query.k=%23%26k%3Da%2Bb%3BK%3D%25ff%23k%3Dc" +
       "&query.only=&raw_query.only=%23%26Only%3D1&cookie.sid=xA&cookie.sid=%25zz&raw_cookie.sid=%2573id%20%3D%20%22x%2541%22%3Bsid%3D%25zz" +
       "&header.odd=%FF%0D%0A%26&header.none=",
@@ -52,7 +52,7 @@ test("a description has every spelling of a parameter or cookie", () => {
 
 test("a description has the same raw pairs as in Go and Python", () => {
   for (const { attribute, text, raw } of JSON.parse(fs.readFileSync(new URL("../../testdata/parameters.json", import.meta.url), "utf8"))) {
-    const form = new URLSearchParams(describe({ peer: "", method: "GET", target: `/?${text}`, header: () => [text] }, [attribute], false));
+    const form = new URLSearchParams(describe({ peer: "", method: "GET", target: `/?${text}`, header: () => [text] }, [attribute], undefined));
     assert.equal(form.get(`raw_${attribute}`), raw || null, text);
   }
 });

@@ -19,7 +19,7 @@ async function observingClient(t, observe) {
   return { errors, client: new Client({ nodes: [node], onFailure: "closed", timeout: 60_000, onError: (error) => errors.push(error.message) }) };
 }
 
-const decide = (client) => client.decideRequest("l", new Request("http://app.test/"), { peer: "192.0.2.1" });
+const decide = (client) => client.decideRequest("l", new Request("http://app.test/"), { key: "address", peer: "192.0.2.1" });
 
 // Each application responds with 401 after `left`, which waits until the client has disconnected.
 const apps = {
@@ -41,7 +41,7 @@ for (const [name, build] of Object.entries(apps)) {
     const node = new EventEmitter();
     const { client } = await observingClient(t, (req, res) => res.end("{}", () => node.emit("observed", req.url)));
     const left = (res) => (visitor.destroy(), once(res, "close"));
-    const url = await listen(t, http.createServer(await build({ client, limit: "l" }, left)));
+    const url = await listen(t, http.createServer(await build({ client, limit: "l", key: "address" }, left)));
     const visitor = http.get(url).on("error", () => {});
     assert.deepEqual(await once(node, "observed"), ["/v1/observe/l/127.0.0.1?status=401"]);
     await client.close();

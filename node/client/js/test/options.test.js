@@ -7,19 +7,44 @@ import express from "express";
 import { Hono } from "hono";
 import { Client, UnavailableError } from "openclaw-edge";
 import * as forExpress from "openclaw-edge/express";
+import * as forFastify from "openclaw-edge/fastify";
 import { rateLimit } from "openclaw-edge/hono";
 import { FakeClient } from "openclaw-edge/testing";
 import { clientBehind, networkTest } from "../src/address.js";
 import { fakeNode, listen } from "./helpers.js";
 
-test("an unknown option gets one warning", (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  for (let i = 0; i < 2; i++) rateLimit({ client: new FakeClient(), limit: "l", keyGenerator() {}, timeout: 5, count: "failure" });
-  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[0]), [
-    "openclaw-edge: the option keyGenerator is ignored; use key",
-    "openclaw-edge: the option timeout is ignored; set it on the client",
-    'openclaw-edge: the option count is ignored; it must be "failed", "successful" or a function',
-  ]);
+test("middleware does not start without a key", async () => {
+  const client = new FakeClient();
+  const advice = /key is required.*key: "config".*key: "address".*function/;
+  for (const options of [{}, { key: null }, { key: "ip" }, { keys: "config" }]) {
+    for (const create of [rateLimit, forExpress.rateLimit, forFastify.rateLimit]) assert.throws(() => create({ client, limit: "l", ...options }), advice);
+    await assert.rejects(client.decideRequest("l", new Request("http://app.test/"), options), advice);
+  }
+});
+
+test("an option that would have no effect is an error", async () => {
+  const client = new FakeClient();
+  for (const [options, message] of [
+    [{ keyGenerator() {} }, /unknown option keyGenerator; use key/],
+    [{ timeout: 5 }, /unknown option timeout; set it on the client/],
+    [{ count: "failure" }, /count must be "failed", "successful" or a function/],
+    [{ skip: true }, /skip must be a function/],
+    [{ capacity: 5 }, /both capacity and refillRate/],
+  ]) assert.throws(() => rateLimit({ client, limit: "l", key: "address", ...options }), message);
+  assert.throws(() => new Client({ nodes: ["http://edge"], onFailure: "open", tokn: "" }), /unknown option tokn/);
+  for (const method of ["take", "refund", "wait", "reserve", "charge", "reset"]) {
+    await assert.rejects(client[method]("l", "ann", { amount: 500, maxWait: 1 }, () => {}), /unknown option amount/);
+  }
+  await assert.rejects(client.take("l", "ann", 500), /options must be an object/);
+  assert.deepEqual(client.calls, []);
+});
+
+test("only a wait that never ends is Infinity", async () => {
+  const client = new FakeClient();
+  for (const retryAfterMs of [2 ** 31 - 2, 2 ** 31, 365 * 86_400_000, Infinity]) {
+    client.deny({ retryAfterMs });
+    assert.equal((await client.take("l", "ann")).retryAfterMs, retryAfterMs);
+  }
 });
 
 test("the client is the rightmost address that is not trusted", () => {
@@ -65,7 +90,7 @@ test("a stall of the event loop is not a failure of the node", async (t) => {
 
 test("every function may be async", async (t) => {
   const client = new FakeClient();
-  const options = { client, limit: "l", peer: async () => "203.0.113.7", cost: async () => 2, amounts: async () => ({ tokens: 9 }) };
+  const options = { client, limit: "l", key: "address", peer: async () => "203.0.113.7", cost: async () => 2, amounts: async () => ({ tokens: 9 }) };
   await new Hono().use(rateLimit(options)).request("/");
   assert.deepEqual(client.calls, [{ operation: "take", limit: "l", key: "203.0.113.7", params: { cost: "2", tokens: "9" } }]);
 
@@ -77,7 +102,7 @@ test("every function may be async", async (t) => {
 
 test("a stream that does not count is refunded when it begins", async (t) => {
   const client = new FakeClient();
-  const app = express().use(forExpress.rateLimit({ client, limit: "l", count: "failed" }), (req, res) => res.write("first"));
+  const app = express().use(forExpress.rateLimit({ client, limit: "l", key: "address", count: "failed" }), (req, res) => res.write("first"));
   await (await fetch(await listen(t, http.createServer(app)))).body.cancel();
   assert.deepEqual(client.calls.map(({ operation }) => operation), ["take", "refund"]);
 });
@@ -85,7 +110,7 @@ test("a stream that does not count is refunded when it begins", async (t) => {
 test("only a preflight passes if a function throws", async () => {
   const headers = { origin: "http://app.test", "access-control-request-method": "POST" };
   for (const name of ["key", "keys", "skip", "cost"]) {
-    const decide = (method) => new FakeClient().decideRequest("l", new Request("http://api.test", { method, headers }), { [name]: (r) => r.user.id, skipPreflight: true });
+    const decide = (method) => new FakeClient().decideRequest("l", new Request("http://api.test", { method, headers }), { ...(name !== "keys" && { key: "config" }), [name]: (r) => r.user.id, skipPreflight: true });
     assert.ok((await decide("OPTIONS")).allowed);
     await assert.rejects(decide("GET"), TypeError);
   }

@@ -10,9 +10,9 @@ import { allow, fakeNode } from "./helpers.js";
 const socket = { remoteAddress: "::ffff:192.0.2.10" };
 
 const frameworks = {
-  fetch: (client, peer) => client.decideRequest("site", new Request("http://shop.example/"), { peer }),
-  node: (client, peer) => client.decideRequest("site", { socket, headers: {}, rawHeaders: [], url: "/" }, { peer }),
-  hono: (client, peer) => new Hono().use(rateLimit({ client, limit: "site", peer: peer && (() => peer) })).request("/", {}, { incoming: { socket } }),
+  fetch: (client, peer) => client.decideRequest("site", new Request("http://shop.example/"), { key: "config", peer }),
+  node: (client, peer) => client.decideRequest("site", { socket, headers: {}, rawHeaders: [], url: "/" }, { key: "config", peer }),
+  hono: (client, peer) => new Hono().use(rateLimit({ client, limit: "site", key: "config", peer: peer && (() => peer) })).request("/", {}, { incoming: { socket } }),
 };
 
 for (const [name, send] of Object.entries(frameworks)) {

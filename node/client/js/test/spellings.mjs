@@ -4,7 +4,7 @@ import http from "node:http";
 import { Client } from "openclaw-edge";
 
 const [flavor, node] = process.argv.slice(2);
-const options = { client: new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 }), limit: "site" };
+const options = { client: new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 }), limit: "site", key: "config" };
 
 /** @param {string} name  Of the package. @returns {Promise<http.RequestListener>} */
 async function expressApp(name) {

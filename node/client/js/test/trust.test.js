@@ -64,7 +64,7 @@ for (const [name, server] of Object.entries(servers)) {
     if (name === "fastify" && typeof trust === "number") continue; // it ignores a number of hops
     test(`${name}: trusting ${`${trust}`.split("\n")[0]} logs ${warnings} warning(s)`, async (t) => {
       const warn = t.mock.method(console, "warn", () => {});
-      const url = await listen(t, await server(trust, { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000 }));
+      const url = await listen(t, await server(trust, { nodes: [await fakeNode(t)], limit: "l", key: "address", onFailure: "closed", timeout: 60_000 }));
       for (let i = 0; i < 3; i++) {
         const { headers } = await request(url, "/", { "x-forwarded-for": `${forged}, ${real}` });
         assert.equal(headers.ratelimit, `/v1/take/l/${key}`);
@@ -78,7 +78,7 @@ for (const [name, server] of Object.entries(servers)) {
 for (const [name, trust] of Object.entries({ fastify: 1, express: "10.0.0.0/8", hono: ["10.0.0.0/8"] })) {
   test(`${name}: trusting ${trust} leaves out the proxy, and logs one warning`, async (t) => {
     const warn = t.mock.method(console, "warn", () => {});
-    const url = await listen(t, await servers[name](trust, { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000 }));
+    const url = await listen(t, await servers[name](trust, { nodes: [await fakeNode(t)], limit: "l", key: "address", onFailure: "closed", timeout: 60_000 }));
     await request(url, "/", { "x-forwarded-for": "127.0.0.1" }); // a client on the proxy's host
     assert.equal(warn.mock.callCount(), 0);
     for (let i = 0; i < 2; i++) await request(url, "/", { "x-forwarded-for": real });
@@ -89,7 +89,7 @@ for (const [name, trust] of Object.entries({ fastify: 1, express: "10.0.0.0/8", 
 
 test("clientAddressHeader needs a name and trusted proxies", async (t) => {
   const warn = t.mock.method(console, "warn", () => {});
-  const options = { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000, clientAddressHeader: "X-Real-IP" };
+  const options = { nodes: [await fakeNode(t)], limit: "l", key: "address", onFailure: "closed", timeout: 60_000, clientAddressHeader: "X-Real-IP" };
   assert.throws(() => rateLimit("express", { ...options, clientAddressHeader: "X-Real-IP:" }), /name of a header/);
   assert.throws(() => rateLimit("hono", options), /requires trustedProxies/);
   for (const name of ["express", "fastify"]) {
@@ -101,7 +101,7 @@ test("clientAddressHeader needs a name and trusted proxies", async (t) => {
 });
 
 test("hono: a request without a connection, as on Vercel, gets a warning only if it counts as loopback", async (t) => {
-  const options = { nodes: [await fakeNode(t)], onFailure: "closed", timeout: 60_000, limit: "l" };
+  const options = { nodes: [await fakeNode(t)], onFailure: "closed", timeout: 60_000, limit: "l", key: "address" };
   const warn = t.mock.method(console, "warn", () => {});
   const trustedProxies = ["127.0.0.1/32"];
   for (const [settings, headers, warns] of [

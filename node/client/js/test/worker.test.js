@@ -165,3 +165,10 @@ test("an unready node decides if the other URLs are wrong", async (t) => {
   const { run } = simulate(t, { a: "unready", b: "wrong", c: "wrong" }, 500);
   assert.equal((await run(5_000)).undecided, 0);
 });
+
+test("a Worker does not take a mistake for an outage", async (t) => {
+  const config = { nodes: [await fakeNode(t, (req, res) => res.writeHead(401).end("<html>"))], limit: "l", onFailure: "open", timeout: 60_000 };
+  await assert.rejects(limiter(config).take({ key: "k" }), /401 from/);
+  await assert.rejects(limiter(config).take({ key: "k", amount: 5 }), /unknown option amount/);
+  for (const mistake of [{ token: "a\nb" }, { nodes: ["edge:8443"] }, { tokn: "a" }]) assert.throws(() => limiter({ ...config, ...mistake }), TypeError);
+});

@@ -70,7 +70,7 @@ export declare class Client {
      * Decides an HTTP request as middleware does. Unlike `take`, it applies the limits' conditions and configured keys.
      * @template {import("./decision.js").AnyRequest} R
      * @param {string} limit @param {R} request  A Fetch request, or one of Node.js or Express.
-     * @param {import("./decision.js").RequestOptions<R>} [options]
+     * @param {import("./decision.js").RequestOptions<R>} options
      * @returns {Promise<import("./decision.js").Decision>}
      */
     decideRequest<R extends import("./decision.js").AnyRequest>(limit: string, request: R, options?: import("./decision.js").RequestOptions<R>): Promise<import("./decision.js").Decision>;

@@ -1,9 +1,10 @@
 export type Rule<Request, Response = void> = {
     /**
-     * Returns the key. With "config", the
-     * keys are read from the request as the limits' `key` settings say. Default: the client's address, or "config" if the limits have conditions
+     * Required, unless `keys`
+     * is set. A function returns the key. With "config", the keys are read from the request as the limits' `key` settings say. With "address",
+     * every limit counts the client's address.
      */
-    key?: "config" | ((request: Request, response: Response) => Identity | Promise<Identity>);
+    key?: "config" | "address" | ((request: Request, response: Response) => Identity | Promise<Identity>);
     /**
      * Returns named keys,
      * instead of `key`.

@@ -16,10 +16,6 @@ export type Incoming = {
      */
     isReplaced?: () => boolean;
     /**
-     * The connection does not identify a client, so the node reads the keys as the config defines them.
-     */
-    unkeyed?: boolean;
-    /**
      * The client's address, if the application has proxy settings of its own.
      */
     client?: string;
@@ -54,7 +50,6 @@ export type Incoming = {
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
  * @property {boolean} [unix]  The connection is over a Unix socket.
  * @property {() => boolean} [isReplaced]  Reports whether the application has passed a visitor's address as the peer.
- * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => boolean} [trustsPeer]  Reports whether those settings trust the peer.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
@@ -64,8 +59,8 @@ export type Incoming = {
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
-/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
-export declare function describe(request: Incoming, needs: string[], autoKeys: boolean): string;
+/** @param {Incoming} request @param {string[]} needs @param {unknown} key  The middleware's option. */
+export declare function describe(request: Incoming, needs: string[], key: unknown): string;
 /** Reports whether a request is a CORS preflight. @param {Incoming} request */
 export declare function isPreflight({ method, header, hasBody }: Incoming): Promise<boolean>;
 /** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */

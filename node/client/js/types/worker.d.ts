@@ -80,7 +80,7 @@ export type Fields = Record<string, string>;
  * @typedef {Record<string, string>} Fields  Response headers such as RateLimit and Retry-After.
  */
 /** @param {Config} config */
-export declare function limiter({ nodes, limit, onFailure, token, timeout, fallback }: Config): {
+export declare function limiter({ nodes, limit, onFailure, token, timeout, fallback, ...unknown }: Config): {
     /** Takes tokens. @param {Options} options @param {Context} [ctx]  Lets the check of a node that has timed out finish. */
     take({ cost, amounts, ...who }: Options, ctx?: Context): Promise<Decision>;
     /**

@@ -28,7 +28,7 @@ def serve_fastapi() -> None:
         return handler
 
     app, nested = FastAPI(), FastAPI()
-    app.add_middleware(edge.ASGIMiddleware, client=edge.AsyncClient(NODE, on_failure="closed", timeout=60), limit="site")
+    app.add_middleware(edge.ASGIMiddleware, client=edge.AsyncClient(NODE, on_failure="closed", timeout=60), limit="site", key="config")
     app.post("/login")(serve("login"))
     nested.post("/token")(serve("token"))
     app.mount("/api/v1", nested)
@@ -58,7 +58,7 @@ def serve_django() -> None:
                 self.cfg.set(name, value)
 
         def load(self) -> edge.WSGIMiddleware:
-            return edge.WSGIMiddleware(get_wsgi_application(), edge.Client(NODE, on_failure="closed", timeout=60), limit="site")
+            return edge.WSGIMiddleware(get_wsgi_application(), edge.Client(NODE, on_failure="closed", timeout=60), limit="site", key="config")
 
     Server().run()
 

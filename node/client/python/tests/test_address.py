@@ -23,7 +23,7 @@ def test_list_is_parsed_once_until_it_is_edited() -> None:
 
     def client_behind(trusted: list[str]) -> str:
         environ = {"REQUEST_METHOD": "GET", "REMOTE_ADDR": "198.18.39.198", "HTTP_X_FORWARDED_FOR": "203.0.113.7"}
-        limiter.decide_request("api", environ, trusted_proxies=trusted)
+        limiter.decide_request("api", environ, key="address", trusted_proxies=trusted)
         return limiter.calls[-1].key
 
     with mock.patch("ipaddress.ip_network", wraps=ipaddress.ip_network) as parse:

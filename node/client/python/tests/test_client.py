@@ -142,4 +142,4 @@ def test_an_invalid_number_never_fails_open(dead_node, options, wrong):
             with pytest.raises(RequestError, match=r"400: \w+ must be a non-negative number"):
                 client.take("many", "ann", **price)
         with pytest.raises(RequestError):
-            client.decide_request("site", {"REQUEST_METHOD": "GET"}, cost=lambda _: wrong)
+            client.decide_request("site", {"REQUEST_METHOD": "GET"}, key="address", cost=lambda _: wrong)

@@ -25,7 +25,7 @@ def decide(client, peer="192.0.2.1", hops="", limit="api", **step):
     return client.decide_request(
         limit,
         {**PREFLIGHT, **headers, "REMOTE_ADDR": peer, "HTTP_X_FORWARDED_FOR": hops},
-        key="config" if step.get("configured") else None if key is None else lambda _: key,
+        key="config" if step.get("configured") else "address" if key is None else lambda _: key,
         cost=step.get("cost"),
         skip_preflight=step.get("preflight", False),
         trusted_proxies=["10.0.0.0/8"],
@@ -63,7 +63,7 @@ def test_rates_are_read_as_in_the_config(text, seconds):
 def test_errors_name_the_option():
     def rejects(option, message, on_failure="open"):
         with pytest.raises(ValueError, match=message):
-            WSGIMiddleware(None, FakeClient(on_failure=on_failure), "api", fallback=option)
+            WSGIMiddleware(None, FakeClient(on_failure=on_failure), "api", key="address", fallback=option)
 
     for option in (True, 0, "10/m", (1, 1), {"capacity": 1, "refillRate": 1}):
         rejects(option, "fallback must be")

@@ -47,17 +47,17 @@ def hello(_environ, start_response):
 
 
 def test_unix_socket_is_a_trusted_proxy_and_tcp_gets_one_warning(node, options, caplog):
-    app = WSGIMiddleware(hello, Client(node, **options), "site", cost=4)
+    app = WSGIMiddleware(hello, Client(node, **options), "site", key="address", cost=4)
     over_socket = [{"REMOTE_ADDR": "", "HTTP_X_FORWARDED_FOR": f"1.1.1.1, 198.51.100.{host}"} for host in (1, 1, 2)]
     assert (wsgi_statuses(app, *over_socket), caplog.messages) == ([200, 429, 200], [])
-    app = WSGIMiddleware(hello, Client(node, **options), "site", cost=4)
+    app = WSGIMiddleware(hello, Client(node, **options), "site", key="address", cost=4)
     assert wsgi_statuses(app, *({**environ, "REMOTE_ADDR": "10.1.2.3"} for environ in over_socket)) == [200, 429, 429]
     assert ["set trusted_proxies" in message for message in caplog.messages] == [True]
 
 
 @pytest.mark.parametrize("path", ["/login", "/api/login"])
 def test_when_matches_below_the_root_path(node, options, key, path):
-    app = ASGIMiddleware(FastAPI(root_path="/api"), AsyncClient(node, **options), "routes")
+    app = ASGIMiddleware(FastAPI(root_path="/api"), AsyncClient(node, **options), "routes", key="config")
     assert [TestClient(app).post(path, headers={"X-User-ID": key}).status_code for _ in range(2)] == [404, 429]
 
 
@@ -81,7 +81,7 @@ def test_dependency_limits_websockets():
     limiter, app = FakeAsyncClient(), FastAPI()
 
     @app.websocket("/chat")
-    async def chat(socket: WebSocket, _=Depends(rate_limit(limiter, "chat"))):  # noqa: B008
+    async def chat(socket: WebSocket, _=Depends(rate_limit(limiter, "chat", key="address"))):  # noqa: B008
         await socket.accept()
 
     with TestClient(app).websocket_connect("/chat"):
@@ -119,7 +119,7 @@ def test_decorator_awaits_on_denied():
         settings.configure(ALLOWED_HOSTS=["*"])
     limiter = FakeClient()
     limiter.deny(retry_after=30)
-    limit, request = django.rate_limit(limiter, "api", on_denied=teapot), RequestFactory().get("/")
+    limit, request = django.rate_limit(limiter, "api", key="address", on_denied=teapot), RequestFactory().get("/")
     for response in (limit(lambda _: HttpResponse())(request), asyncio.run(limit(teapot)(request))):
         assert (response.status_code, response["Retry-After"]) == (418, "30")
 
@@ -139,7 +139,7 @@ def test_flask_keeps_cookies_and_runs_no_view_after_a_denial():
         return "slow down", 418
 
     limiter, app = FakeClient(), Flask(__name__)
-    app.before_request(flask.rate_limit(limiter, "api", on_denied=on_denied, skip_preflight=True))
+    app.before_request(flask.rate_limit(limiter, "api", key="address", on_denied=on_denied, skip_preflight=True))
     app.route("/", methods=["GET", "OPTIONS"])(lambda: ("hello", [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")]))
     assert app.test_client().get("/").headers.getlist("Set-Cookie") == ["a=1", "b=2"]
     limiter.deny()
@@ -152,7 +152,7 @@ def test_async_skip_is_an_error_and_skips_nothing():
         return False
 
     with pytest.raises(TypeError, match="must not be async"):
-        wsgi_statuses(WSGIMiddleware(hello, FakeClient(), "api", skip=skip), {})
+        wsgi_statuses(WSGIMiddleware(hello, FakeClient(), "api", key="address", skip=skip), {})
 
 
 def test_fake_fails_and_recovers_on_request():
@@ -175,7 +175,7 @@ def test_decorator_on_the_dispatch_of_an_async_class():
         settings.configure(ALLOWED_HOSTS=["*"])
     limiter = FakeClient()
 
-    @method_decorator(django.rate_limit(limiter, "api"), name="dispatch")
+    @method_decorator(django.rate_limit(limiter, "api", key="address"), name="dispatch")
     class Orders(View):
         view_is_async = True  # Django 4.1 and later find that out themselves
 
@@ -192,7 +192,7 @@ def test_decorator_awaits_a_view_that_is_marked_as_async():
     if not settings.configured:
         settings.configure(ALLOWED_HOSTS=["*"])
     marked = markcoroutinefunction(lambda _request: asyncio.sleep(0, HttpResponse()))
-    view = django.rate_limit(FakeClient(), "api")(marked)
+    view = django.rate_limit(FakeClient(), "api", key="address")(marked)
     assert asyncio.run(view(AsyncRequestFactory().get("/"))).status_code == 200
 
 
@@ -202,7 +202,7 @@ def test_count_sees_the_status_of_an_exception():
 
     limiter = FakeClient()
     with pytest.raises(HTTPException):
-        wsgi_statuses(WSGIMiddleware(app, limiter, "login", count=lambda status: status == 401), {})
+        wsgi_statuses(WSGIMiddleware(app, limiter, "login", key="address", count=lambda status: status == 401), {})
     assert [call.operation for call in limiter.calls] == ["take"]
 
 
@@ -218,7 +218,7 @@ def test_refund_counts_once_and_only_a_chain_needs_a_key(node, options, key, lim
 
 def test_refund_raises_nothing_in_an_outage(caplog):
     limiter = FakeAsyncClient()
-    decision = asyncio.run(limiter.decide_request("api", {"type": "http", "path": "/", "headers": []}))
+    decision = asyncio.run(limiter.decide_request("api", {"type": "http", "path": "/", "headers": []}, key="address"))
     limiter.fail()
     asyncio.run(decision.refund())
     assert "could not refund" in caplog.text
@@ -231,13 +231,13 @@ def test_fake_rejects_what_a_node_rejects(node, options, key):
                 client.take("tokens", key, **wrong)
         with pytest.raises(RequestError), client.reserve("many", key, ttl=60_000):
             pass
-        assert client.decide_request("site", {"REQUEST_METHOD": "GET"}, cost=0)
+        assert client.decide_request("site", {"REQUEST_METHOD": "GET"}, key="address", cost=0)
 
 
 @pytest.mark.parametrize(("header", "proxies"), [("X-Real-IP", None), ("X-Real-IP", []), ("X-Real-IP:", ["10.0.0.0/8"])])
 def test_client_address_header_needs_a_name_and_proxies(header, proxies):
     with pytest.raises(ValueError, match="client_address_header"):
-        WSGIMiddleware(None, FakeClient(), "limit", client_address_header=header, trusted_proxies=proxies)
+        WSGIMiddleware(None, FakeClient(), "limit", key="address", client_address_header=header, trusted_proxies=proxies)
 
 
 def test_address_key_follows_the_proxy_settings_without_a_scope():
@@ -245,3 +245,33 @@ def test_address_key_follows_the_proxy_settings_without_a_scope():
     request = make_mocked_request("GET", "/", {"X-Forwarded-For": "2001:db8::7"}).clone(remote="10.0.0.1")
     limiter.decide_request("api", request, key=address_key, trusted_proxies=["10.0.0.0/8"])
     assert (limiter.calls[0].key, address_key(request)) == ("2001:db8::/64", "10.0.0.1")
+
+
+@pytest.mark.parametrize("key", [None, "ip"])
+def test_middleware_does_not_start_without_a_key(key: str | None) -> None:
+    for start in (
+        lambda: WSGIMiddleware(hello, FakeClient(), "api", key=key),
+        lambda: ASGIMiddleware(FastAPI(), FakeAsyncClient(), "api", key=key),
+        lambda: rate_limit(FakeAsyncClient(), "api", key=key),
+        lambda: django.rate_limit(FakeClient(), "api", key=key),
+        lambda: flask.rate_limit(FakeClient(), "api", key=key),
+        lambda: FakeClient().decide_request("api", {"REQUEST_METHOD": "GET"}, key=key),
+    ):
+        with pytest.raises(ValueError, match=r'key="config".*key="address".*function'):
+            start()
+
+
+def test_add_middleware_without_a_key_fails_the_startup() -> None:
+    app = FastAPI()
+    app.add_middleware(ASGIMiddleware, client=FakeAsyncClient(), limit="api")
+    sent: list[dict[str, str]] = []
+
+    async def receive() -> dict[str, str]:
+        return {"type": "lifespan.startup"}
+
+    async def send(message: dict[str, str]) -> None:
+        sent.append(message)
+
+    with pytest.raises(ValueError, match="key is required"):
+        asyncio.run(app({"type": "lifespan"}, receive, send))
+    assert [message["type"] for message in sent] == ["lifespan.startup.failed"]

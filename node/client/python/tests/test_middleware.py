@@ -82,20 +82,20 @@ def test_missing_key_never_fails_open(protect, dead_node, missing):
 
 
 def test_outage(protect, dead_node):
-    assert protect("site", {"nodes": dead_node})("GET", "/").status_code == 200
-    response = protect("site", {"nodes": dead_node, "on_failure": "closed"})("GET", "/")
+    assert protect("site", {"nodes": dead_node}, key="address")("GET", "/").status_code == 200
+    response = protect("site", {"nodes": dead_node, "on_failure": "closed"}, key="address")("GET", "/")
     assert (response.status_code, response.headers["Retry-After"]) == (503, "1")
 
 
 def test_wrong_configuration_never_fails_open(protect):
-    for send in (protect("stie"), protect("site", {"token": "wrong"})):
+    for send in (protect("stie", key="address"), protect("site", {"token": "wrong"}, key="address")):
         with pytest.raises(RequestError):
             send("GET", "/")
 
 
 def test_default_key_is_the_ipv6_network(protect, key):
     network = f"2001:db8:{key[5:9]}:{key[9:13]}"
-    assert [protect("uploads", peer=f"{network}::{host}")("GET", "/").status_code for host in (1, 2)] == [200, 429]
+    assert [protect("uploads", key="address", peer=f"{network}::{host}")("GET", "/").status_code for host in (1, 2)] == [200, 429]
 
 
 def test_a_proxy_that_rejects_a_long_description_is_no_outage(protect) -> None:
@@ -107,13 +107,13 @@ def test_a_proxy_that_rejects_a_long_description_is_no_outage(protect) -> None:
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as proxy:
         threading.Thread(target=proxy.serve_forever, args=(0.01,), daemon=True).start()
-        send = protect("routes", {"nodes": f"http://127.0.0.1:{proxy.server_port}"})
+        send = protect("routes", {"nodes": f"http://127.0.0.1:{proxy.server_port}"}, key="config")
         assert send("GET", "/", headers={"Authorization": "x" * 9000}).status_code == 431
         proxy.shutdown()
 
 
 def test_conditions_and_keys_from_the_request(protect, key):
-    send = protect("routes")
+    send = protect("routes", key="config")
     for method, path, headers, status in [
         ("GET", "/login", {}, 200),
         ("POST", "/login", {}, 400),

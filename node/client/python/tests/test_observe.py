@@ -29,7 +29,7 @@ def test_a_decision_is_observed_once_and_a_rejection_is_logged(caplog):
 
     with observing_client(reject) as client:
         for status in (200, HTTPStatus.NOT_FOUND, 429, 499, 500):
-            decision = client.decide_request("site", ENVIRON)
+            decision = client.decide_request("site", ENVIRON, key="address")
             decision.observe(status)
             decision.observe(status)
     assert targets == ["/v1/observe/site/192.0.2.1?status=404"]
@@ -46,8 +46,8 @@ def test_hanging_observations_are_bounded_and_leave_takes_alone(caplog):
 
     with observing_client(hang) as client:
         for _ in range(MAX_PENDING + 50):
-            client.decide_request("site", ENVIRON).observe(404)
+            client.decide_request("site", ENVIRON, key="address").observe(404)
         flooded.set()
     assert 0 < len(calls) <= MAX_PENDING
     assert "too many responses" in caplog.text
-    assert client.decide_request("site", ENVIRON).allowed
+    assert client.decide_request("site", ENVIRON, key="address").allowed

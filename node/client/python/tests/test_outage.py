@@ -120,8 +120,8 @@ def test_every_way_to_fail_open_logs_its_cause(
         "take": lambda: client.take("l", "k"),
         "wait": lambda: client.wait("l", "k", timeout=0),
         "reserve": lambda: scope.__enter__() if kind is Client else scope.__aenter__(),
-        "middleware": lambda: client.decide_request("l", request),
-        "fallback": lambda: client.decide_request("l", request, fallback={"capacity": 1, "refill_rate": 1}),
+        "middleware": lambda: client.decide_request("l", request, key="address"),
+        "fallback": lambda: client.decide_request("l", request, key="address", fallback={"capacity": 1, "refill_rate": 1}),
     }[way]()
     assert (result if kind is Client else asyncio.run(result)).allowed
     assert UNTRUSTED.cause in caplog.messages[-1]

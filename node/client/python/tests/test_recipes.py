@@ -74,7 +74,7 @@ urlpatterns = [path("<name>", api_view()(lambda request, name: Response(name)))]
 
 COUNTING_LOGIN_VIEW = """
 from openclaw_edge.django import rate_limit
-urlpatterns = [path("login", rate_limit(limiter, "login-account", count="failed")(LoginView.as_view()))]
+urlpatterns = [path("login", rate_limit(limiter, "login-account", key="address", count="failed")(LoginView.as_view()))]
 """
 
 

@@ -45,7 +45,7 @@ def statuses(request, node, options):
     def send(limit, requests, behind_proxy=False, **rule):
         async def main():
             async def decide(source):
-                decision = await client.decide_request(limit, source, **rule)
+                decision = await client.decide_request(limit, source, **{"key": "config", **rule})
                 return 200 if decision.allowed else decision.response.status
 
             async with AsyncClient(node, **options) as client, request.param(decide, behind_proxy) as address:
@@ -73,4 +73,4 @@ def test_functions_get_the_servers_own_request(statuses, key):
 def test_visitors_behind_a_proxy_have_their_own_buckets(statuses, key, settings):
     network = f"2001:db8:{key[5:9]}:{key[9:12]}"
     requests = [("GET", "/", {"X-Forwarded-For": f"{network}{visitor}::1"}) for visitor in (1, 2, 1)]
-    assert statuses("site", requests, cost=4, **settings) == [200, 200, 429]
+    assert statuses("site", requests, key="address", cost=4, **settings) == [200, 200, 429]

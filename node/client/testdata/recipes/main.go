@@ -14,7 +14,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	perIP := limiter.MiddlewareFor(middleware.Config{Limit: "per-ip"})
+	perIP := limiter.MiddlewareFor(middleware.Config{Limit: "per-ip", ByAddress: true})
 	http.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, "hello") })
 	log.Fatal(http.ListenAndServe("localhost:3000", perIP(http.DefaultServeMux)))
 }

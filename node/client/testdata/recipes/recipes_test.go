@@ -44,6 +44,7 @@ func newHandler(limiter *client.Client) http.Handler {
 	articles := orders
 	perIP := limiter.MiddlewareFor(middleware.Config{
 		Limit:          "per-ip",
+		ByAddress:      true,
 		TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
 	})
 	perUser := limiter.MiddlewareFor(middleware.Config{
@@ -57,11 +58,12 @@ func newHandler(limiter *client.Client) http.Handler {
 		Key:   func(r *http.Request) string { return cmp.Or(userOf(r).ID, middleware.AddressKey(r)) },
 	})
 	mux.Handle("GET /articles", authenticate(perVisitor(articles)))
-	failures := limiter.MiddlewareFor(middleware.Config{Limit: "login", Count: middleware.Failed})
+	failures := limiter.MiddlewareFor(middleware.Config{Limit: "login", ByAddress: true, Count: middleware.Failed})
 	mux.Handle("POST /login", failures(login))
 	costly := limiter.MiddlewareFor(middleware.Config{
-		Limit: "per-ip",
-		Cost:  100,
+		Limit:     "per-ip",
+		ByAddress: true,
+		Cost:      100,
 		OnDenied: func(w http.ResponseWriter, r *http.Request, p api.Problem) {
 			http.Error(w, "Please slow down.", p.Status)
 		},

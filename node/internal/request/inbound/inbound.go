@@ -109,9 +109,9 @@ func (s *Source) ClientAddress() string {
 	return values[0]
 }
 
-// OwnKeys reports whether middleware without a key function reads the keys for these limits from
-// the request, as their configs specify. Otherwise it uses the peer's address for all of them, for
-// compatibility with released versions.
+// OwnKeys reports whether a take with both keys=auto and a key of its own reads the keys for these
+// limits from the request, as their configs specify. Otherwise its own key counts for all of them.
+// Only the middleware of release 270fc67 sends such takes, if the application has chosen no key.
 func OwnKeys(limits []*limit.Limit) bool {
 	first := ""
 	for _, l := range limits {

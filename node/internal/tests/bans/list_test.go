@@ -127,7 +127,7 @@ limits:
 		expect(o, visitor, "PUT /api", 429)
 		observe(o, visitor, "GET /gone?hunter2", 404, 1)
 		o.OK("POST /v1/charge/trap/192.0.2.8?cost=9", "POST /v1/charge/trap/192.0.2.9?cost=2&idempotency_key=a")
-		embedded := o.Middleware(middleware.Config{Limit: "missing", OnFailure: middleware.FailClosed})(http.NotFoundHandler())
+		embedded := o.Middleware(middleware.Config{Limit: "missing", ConfiguredKeys: true, OnFailure: middleware.FailClosed})(http.NotFoundHandler())
 		embedded.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(o.T.Context(), http.MethodGet, "/lost?hunter2", nil))
 		time.Sleep(2 * time.Second)
 		wantLines("msg=banned ", 6)

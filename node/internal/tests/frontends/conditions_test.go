@@ -42,7 +42,7 @@ groups:
 func (f *frontEnds) middlewares(cfg middleware.Config, transport http.RoundTripper) map[string]func(*http.Request) int {
 	cfg.OnFailure, cfg.Logger = middleware.FailOpen, slog.New(slog.DiscardHandler)
 	c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.HTTPAddr, OnFailure: edgeclient.FailOpen, Timeout: fixture.CallTimeout, Logger: cfg.Logger,
-		Limit: cfg.Limit, Cost: cfg.Cost, Key: cfg.Key, Keys: cfg.Keys, Transport: transport})
+		Transport: transport})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func (f *frontEnds) middlewares(cfg middleware.Config, transport http.RoundTripp
 			return w.Code
 		}
 	}
-	return map[string]func(*http.Request) int{"embedded": serve(f.Middleware(cfg)), "client": serve(c.Middleware)}
+	return map[string]func(*http.Request) int{"embedded": serve(f.Middleware(cfg)), "client": serve(c.MiddlewareFor(cfg))}
 }
 
 // counted returns the limits that count an allowed take while send runs, in alphabetical order.
@@ -80,7 +80,7 @@ func (f *frontEnds) counted(send func()) string {
 // everyWay returns the front ends that have the whole request, as functions that serve it with the
 // group site.
 func (f *frontEnds) everyWay(t *testing.T) map[string]func(*http.Request) int {
-	ways := f.middlewares(middleware.Config{Limit: "site"}, nil)
+	ways := f.middlewares(middleware.Config{Limit: "site", ConfiguredKeys: true}, nil)
 	ways["check"] = func(r *http.Request) int {
 		in, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.HTTPAddr+"/v1/check/site", nil)
 		if err != nil {
@@ -223,7 +223,8 @@ func TestMiddlewareNeedsOnlyTheKeysOfLimitsThatApply(t *testing.T) {
 	}
 }
 
-func TestMiddlewareKeepsThePeerAsKeyForReleasedConfigs(t *testing.T) {
+// The middleware of release 270fc67 sends the address as a default if the application chose no key.
+func TestNodeChoosesTheKeyOfATakeWithADefault(t *testing.T) {
 	f := startFrontEnds(t, `
 limits:
   - {name: user, key: {header: X-User-ID}, capacity: 9, window: lifetime}
@@ -233,8 +234,9 @@ limits:
 groups: {both: [user, address, keyless]}
 `)
 	for _, limit := range []string{"user", "address", "lower", "both"} {
-		for _, send := range f.middlewares(middleware.Config{Limit: limit}, nil) {
-			send(fixture.SiteRequest("GET a.example /limited|X-User-ID: Ann"))
+		for range 2 {
+			f.Call(t, "POST", "/v1/take/"+limit+"/127.0.0.1", "", api.HeaderRequest,
+				"keys=auto&peer=127.0.0.1&header.x-user-id=Ann&header.x-forwarded-for=203.0.113.7")
 		}
 	}
 	for _, bucket := range []string{"user/127.0.0.1", "address/127.0.0.1", "lower/ann", "user/Ann", "address/203.0.113.7", "keyless/127.0.0.1"} {
@@ -251,7 +253,7 @@ limits:
   - {name: budget, key: ip, capacity: 9, window: lifetime, counts: tokens}
 groups: {both: [posts, budget]}
 `)
-	for _, send := range f.middlewares(middleware.Config{Limit: "both", Cost: 3}, nil) {
+	for _, send := range f.middlewares(middleware.Config{Limit: "both", ConfiguredKeys: true, Cost: 3}, nil) {
 		send(fixture.SiteRequest("GET a.example /limited"))
 	}
 	if used := f.used("budget/203.0.113.7"); used != 0 {
@@ -271,7 +273,7 @@ func (l *descriptionLog) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestClientDescribesOnlyWhatTheLimitsNeed(t *testing.T) {
 	f := startFrontEnds(t, siteLimits)
 	var sent descriptionLog
-	send := f.middlewares(middleware.Config{Limit: "site"}, &sent)["client"]
+	send := f.middlewares(middleware.Config{Limit: "site", ConfiguredKeys: true}, &sent)["client"]
 	const request = "GET a.example /limited?password=secret|Authorization: secret|Cookie: other=secret; sid=1"
 	if got := f.counted(func() { send(fixture.SiteRequest(request)); send(fixture.SiteRequest(request)) }); got != "anonymous" || f.used("anonymous/203.0.113.7") != 2 {
 		t.Errorf("two requests counted for %q", got)

@@ -25,7 +25,7 @@ envoy: {domains: {edge: [{match: [{key: host}], limit: tenant}]}}
 		"named": func(host string) bool { return post("/v1/take/tenant?host=" + url.QueryEscape(host)) },
 		"Redis": func(host string) bool { return f.redis.Do(t.Context(), "TAKE", "tenant", host).Err() == nil },
 	}
-	for way, serve := range f.middlewares(middleware.Config{Limit: "tenant"}, nil) {
+	for way, serve := range f.middlewares(middleware.Config{Limit: "tenant", ConfiguredKeys: true}, nil) {
 		ways[way] = func(host string) bool {
 			r := fixture.SiteRequest("GET a.example /")
 			r.Host = host

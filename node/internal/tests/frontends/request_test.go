@@ -118,7 +118,7 @@ func TestDecideRequestSkipsOnlyTheLimitsWhoseKeysAPreflightLacks(t *testing.T) {
 			{preflight, "site", configured, 0, 200},
 			{preflight, "site", named, 0, 200},
 			{preflight, "site", configured, 0, 429},
-			{preflight, "site", middleware.Config{Cost: -1}, 0, 500},
+			{preflight, "site", middleware.Config{ConfiguredKeys: true, Cost: -1}, 0, 500},
 		} {
 			r := fixture.SiteRequest(c.request)
 			r.ContentLength = c.body

@@ -148,7 +148,7 @@ func (f *fixture) requestCalls() []call {
 			result, _ := f.send("POST", "/v1/take/"+name, http.Header{api.HeaderRequest: {f.described(v)}}, "")
 			return result
 		}},
-		{"Middleware-http", func(v []string) string { return f.middleware(middleware.Config{}, f.direct(v)) }},
+		{"Middleware-http", func(v []string) string { return f.middleware(middleware.Config{ConfiguredKeys: true}, f.direct(v)) }},
 		{"Decide-http", func(v []string) string { return f.decide(node.Request{HTTP: f.direct(v)}) }},
 		{"Append", func(v []string) string {
 			spec := caller.ParseSpec(f.limit.Key)

@@ -103,7 +103,7 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // throughMiddleware sends one request through a middleware that fails open. Only the log
-// distinguishes a failure from an allowed request.
+// distinguishes an outage from an allowed request.
 func (w *world) throughMiddleware(c call, build func(middleware.Config) func(http.Handler) http.Handler) response {
 	var log bytes.Buffer
 	cfg := middleware.Config{Limit: c.Target, Cost: c.Amounts[model.Cost], OnFailure: middleware.FailOpen, Logger: slog.New(slog.NewTextHandler(&log, nil))}
@@ -123,7 +123,7 @@ func (w *world) throughMiddleware(c call, build func(middleware.Config) func(htt
 		passed = true
 		w.WriteHeader(http.StatusOK)
 	})).ServeHTTP(rec, c.incomingRequest())
-	if passed && log.Len() > 0 {
+	if rec.Code == http.StatusInternalServerError || passed && log.Len() > 0 {
 		return response{outcome: model.Invalid}
 	}
 	got := w.fromHeaders(passed, rec.Header())

@@ -79,7 +79,7 @@ for (const [name, server] of Object.entries(servers)) {
   });
 
   test(`${name}: conditions, and keys from the request`, async (t) => {
-    const url = await start(t, { limit: "site" });
+    const url = await start(t, { limit: "site", key: "config" });
     const login = (id, target = "/login") => [target, id ? { "x-user-id": id } : {}, "POST"];
     const id = randomUUID();
     assert.deepEqual(await statuses(url, [], login(id), login(id, "/LOGIN/?a"), ["/login"]), [200, 200, 429, 200]);
@@ -89,16 +89,16 @@ for (const [name, server] of Object.entries(servers)) {
 
   test(`${name}: a block and a cost above the capacity are denials`, async (t) => {
     const node = await fakeNode(t, (req, res) => res.writeHead(403).end('{"reason":"blocked","detail":"user=ann is blocked: unpaid"}'));
-    const blocked = await request(await start(t, { limit: "two", nodes: [node] }));
+    const blocked = await request(await start(t, { limit: "two", key: "address", nodes: [node] }));
     assert.deepEqual([blocked.status, blocked.headers["x-ratelimit-reason"], blocked.text.includes("unpaid")], [403, "blocked", false]);
-    const costly = await request(await start(t, { limit: "two", cost: 3 }));
+    const costly = await request(await start(t, { limit: "two", key: "address", cost: 3 }));
     assert.deepEqual([costly.status, JSON.parse(costly.text).reason], [429, "exceeds_capacity"]);
   });
 
   test(`${name}: only an outage fails open`, async (t) => {
     const broken = [await fakeNode(t, (req) => req.socket.destroy())];
     for (const [options, status] of [[{ nodes: broken }, 200], [{ nodes: broken, onFailure: "closed" }, 503], [{ limit: "tow" }, 500], [{ token: "wrong" }, 500]]) {
-      assert.deepEqual(await statuses(await start(t, { limit: "two", ...options }), []), [status]);
+      assert.deepEqual(await statuses(await start(t, { limit: "two", key: "address", ...options }), []), [status]);
     }
   });
 }
@@ -106,7 +106,7 @@ for (const [name, server] of Object.entries(servers)) {
 test("express: the limiter sees the identity that authentication has set", async (t) => {
   const id = randomUUID();
   const authenticate = (req, res, next) => ((req.headers["x-user-id"] = id), next());
-  const limit = forExpress.rateLimit({ nodes, limit: "site", onFailure: "open", timeout: 60_000 });
+  const limit = forExpress.rateLimit({ nodes, limit: "site", key: "config", onFailure: "open", timeout: 60_000 });
   const url = await listen(t, http.createServer(express().use("/login", authenticate, limit, (req, res) => res.end())));
   assert.equal((await request(url, "/login", { "x-user-id": "a" }, "POST")).status, 200);
   assert.equal((await request(url, "/login", { "x-user-id": "b" }, "POST")).status, 429);
@@ -125,7 +125,7 @@ test("pipelined takes get their own decisions from a node", async () => {
 test("without proxy settings, a Unix socket is a trusted proxy, and TCP gets a warning", async (t) => {
   const warn = t.mock.method(console, "warn", () => {});
   for (const [name, server] of Object.entries(servers)) {
-    const options = { nodes, onFailure: "closed", timeout: 60_000, limit: "attempts", cost: 2 };
+    const options = { nodes, onFailure: "closed", timeout: 60_000, limit: "attempts", key: "address", cost: 2 };
     const socketPath = path.join(os.tmpdir(), `${randomUUID()}.sock`);
     const local = (await server(options)).listen(socketPath);
     t.after(() => local.close());
@@ -144,7 +144,7 @@ test("without proxy settings, a Unix socket is a trusted proxy, and TCP gets a w
 
 test("hono: a request without a connection cannot name its address", async (t) => {
   t.mock.method(console, "warn", () => {});
-  const app = (options) => new Hono().use(forHono.rateLimit({ nodes, onFailure: "closed", timeout: 60_000, limit: "per-ip", ...options })).get("/", (c) => c.text(c.get("rateLimit").body.key));
+  const app = (options) => new Hono().use(forHono.rateLimit({ nodes, onFailure: "closed", timeout: 60_000, limit: "per-ip", key: "address", ...options })).get("/", (c) => c.text(c.get("rateLimit").body.key));
   const init = { headers: { "x-forwarded-for": "203.0.113.7" } };
   assert.equal(await (await app().request("/", init)).text(), "127.0.0.1");
   assert.equal((await app({ peer() {} }).request("/", init)).status, 400);
@@ -152,7 +152,7 @@ test("hono: a request without a connection cannot name its address", async (t) =
 
 test("a path condition also matches below a mount point, unless it excludes the full path", async (t) => {
   for (const [limit, want] of [["search", [200, 429, 429]], ["top-search", [200, 200, 200]]]) {
-    const options = { nodes, limit, onFailure: "closed", timeout: 60_000 };
+    const options = { nodes, limit, key: "config", onFailure: "closed", timeout: 60_000 };
     const router = express.Router().use(forExpress.rateLimit(options)).get("/search", (req, res) => res.end());
     const plugin = async (app) => void app.addHook("onRequest", forFastify.rateLimit(options)).get("/search", async () => "");
     const fastify = Fastify().register(plugin, { prefix: "/admin" }).register(plugin);

@@ -10,7 +10,7 @@ test("a refund counts once, and only a chain's take has an idempotency key", asy
   const { client } = await connect(t);
   for (const [limit, again] of [["plain", undefined], ["allowance", false]]) {
     const request = from(randomUUID());
-    const decide = (cost) => client.decideRequest(limit, request, { cost: async () => cost });
+    const decide = (cost) => client.decideRequest(limit, request, { key: "config", cost: async () => cost });
     await decide(1);
     const { refund, result } = await decide(2);
     assert.equal(result.again, again);
@@ -42,7 +42,7 @@ test("only a preflight without a body may lack its key", async (t) => {
 test("a Fetch request gets its address only from the options", async (t) => {
   const { client } = await connect(t);
   const warn = t.mock.method(console, "warn", () => {});
-  const decide = (options) => client.decideRequest("per-ip", new Request("http://app.test/", { headers: { "x-forwarded-for": "203.0.113.7" } }), options);
+  const decide = (options) => client.decideRequest("per-ip", new Request("http://app.test/", { headers: { "x-forwarded-for": "203.0.113.7" } }), { key: "address", ...options });
   assert.equal((await decide({ peer: async () => "127.0.0.1" })).result.body.key, "127.0.0.1");
   assert.equal((await decide({ peer: "192.0.2.9", trustedProxies: ["192.0.2.9"] })).result.body.key, "203.0.113.7");
   assert.equal((await decide()).denial.status, 400);

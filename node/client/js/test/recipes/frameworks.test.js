@@ -105,7 +105,7 @@ for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
 
 test("a page of another origin reads the 429 and its Retry-After", needsBrowser, async (t) => {
   const { client } = await connect(t);
-  const options = { client, limit: "site", skipPreflight: true };
+  const options = { client, limit: "site", key: "config", skipPreflight: true };
   const exposeHeaders = ["Retry-After"];
   const corsOptions = { exposedHeaders: exposeHeaders };
   const koa = new Koa().use(koaCors({ exposeHeaders }));
@@ -126,7 +126,7 @@ test("a page of another origin reads the 429 and its Retry-After", needsBrowser,
 
 test("a wildcard mount in Express 4 keeps the path", async (t) => {
   const { client, outage } = await connect(t);
-  const app = express().use("*", rateLimit({ client, limit: "site", skipPreflight: true }), (req, res) => res.send("hello"));
+  const app = express().use("*", rateLimit({ client, limit: "site", key: "config", skipPreflight: true }), (req, res) => res.send("hello"));
   await checkSite(await listen(t, http.createServer(app)), outage);
 });
 

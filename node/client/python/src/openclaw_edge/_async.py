@@ -262,7 +262,7 @@ class AsyncClient:
         limit: str,
         request: object,
         *,
-        key: Callable[[Any], RequestKey] | Literal["config"] | None = None,
+        key: Callable[[Any], RequestKey] | Literal["config", "address"] | None = None,
         cost: float | Callable[[Any], float] | None = None,
         amounts: Callable[[Any], Amounts] | None = None,
         capacity: float | Callable[[Any], float] | None = None,

@@ -107,8 +107,8 @@ def decision(limit: str, response: Response) -> Result:
     if status in (200, 429) and "allowed" in body:
         allowed = status == 200 and body["allowed"] is True
         wait = body.get("retry_after_ms", NEVER_MS)
-        # The field is also at its maximum if a quota resets in more than 24 days. Only then is there a Retry-After.
-        retry_after = wait / 1000 if wait < NEVER_MS else float(headers["Retry-After"]) if "Retry-After" in headers else None
+        # Nodes of release 270fc67 also send NEVER_MS for any longer wait. Only then is there a Retry-After.
+        retry_after = wait / 1000 if wait != NEVER_MS else float(headers["Retry-After"]) if "Retry-After" in headers else None
         return Result(
             allowed,
             reason=None if allowed else body.get("reason"),

@@ -16,7 +16,7 @@ from ._failover import Call, Cluster, Response, Steps, generate_key
 from ._fallback import Bucket, Size, parse_size
 from ._observe import has_status
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
-from ._proxies import KEYED_REQUEST, Proxies, is_replaced, is_unlisted_proxy
+from ._proxies import KEYED_REQUEST, Proxies, behind_socket, is_replaced, is_unlisted_proxy
 from ._request import Request
 from ._types import Amounts, Error, Fallback, Key, Result, UnavailableError
 
@@ -37,7 +37,7 @@ class Rule:
     """The options that all middleware has. ASGIMiddleware describes them."""
 
     limit: str
-    key: Callable[[Any], RequestKey] | Literal["config"] | None
+    key: Callable[[Any], RequestKey] | Literal["config", "address"] | None
     cost: float | Callable[[Any], float] | None
     amounts: Callable[[Any], Amounts] | None
     capacity: float | Callable[[Any], float] | None
@@ -67,8 +67,11 @@ class Guard:
         """`refundable` means that the application may refund any request itself."""
         if not rule.limit:
             raise ValueError("limit is empty; specify a limit or group")
-        if isinstance(rule.key, str) and rule.key != "config":
-            raise ValueError('key must be a function of the request, or "config"')
+        if not (callable(rule.key) or rule.key in ("config", "address")):
+            raise ValueError(
+                'key is required: write key="config" to read the keys as the nodes\' config defines them, '
+                'key="address" to count by the client\'s address, or set key to a function of the request'
+            )
         if not (rule.count is None or callable(rule.count) or rule.count in COUNTED):
             raise ValueError('count must be "failed", "successful" or a function of the status')
         if (rule.capacity is None) != (rule.refill_rate is None):
@@ -102,17 +105,16 @@ class Guard:
         read = partial(_read, argument=argument, preflight=preflight)
         if read(rule.skip):
             return Pass(Result(True, limit=rule.limit))
-        chosen: RequestKey = _address.key_of(client or peer or _address.LOOPBACK)
+        address = client or (peer if request.peer else behind_socket(request))
+        chosen: RequestKey = _address.key_of(address) if address else request.peer
         if self._key:
             outer = KEYED_REQUEST.set(request)
             try:
                 chosen = read(self._key)
             finally:
                 KEYED_REQUEST.reset(outer)
-        elif rule.key == "config" or not (request.peer or client):  # a Unix socket does not identify a client
+        elif rule.key == "config":
             chosen = {}  # the node reads the keys
-        elif not (client or peer):
-            chosen = request.peer
         if chosen is None or chosen == "":
             if not preflight:
                 return UNIDENTIFIED
@@ -122,7 +124,7 @@ class Guard:
         cost, amounts = read(rule.cost), _calls.whole_amounts(read(rule.amounts))
         size = read(rule.capacity), read(rule.refill_rate)
         params = _calls.sized(amounts, None, None) if preflight and None in size else _calls.sized(amounts, *size)
-        describe = partial(self._describe, request, peer, client)
+        describe = partial(self._describe, request, client, address)
         try:
             call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
         except UnavailableError as error:
@@ -234,19 +236,19 @@ class Guard:
             else:
                 self._cluster.complain(f"could not refund a request that does not count: {error}")
 
-    def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None, needs: list[str]) -> str:
+    def _describe(self, request: Request, client: _address.Address | None, address: _address.Address | None, needs: list[str]) -> str:
         form: dict[str, Sequence[object]] = {}
         for name in needs:
             form[name], form["app_" + name] = request._attribute(name) or [b""], request._app_views(name)
             form["raw_" + name] = request._raw_pairs(name)
-        form["peer"] = [peer or _address.LOOPBACK]
+        form["peer"] = [_address.parse(request.peer) or _address.LOOPBACK]
         if client:
             form["client"] = [client]
         if is_replaced(request):
             form["peer_replaced"] = [1]
-        if not self._key:
+        if self._rule.key == "config":
             form["keys"] = ["auto"]
-        if self._rule.key is None and (address := client or peer) and address.version == 6:
+        if self._rule.key == "address" and address and address.version == 6:
             form["key_address"] = [address]  # for limits with an ipv6_prefix above 64
         if self._refundable:
             form["refundable"] = [1]
@@ -255,14 +257,11 @@ class Guard:
         return urlencode(form, doseq=True)
 
     def _check_address(self, request: Request, result: Result, client: _address.Address | None) -> None:
-        """Warns of signs that the client's address is wrong, or is not the key that the application wants.
+        """Warns of signs that the client's address is wrong.
 
         If the node's trusted_proxies determine the address, that is left to the node.
         """
-        is_default_key = self._rule.key is None and not self._reads_request
-        if is_default_key and (unused := result.body.get("unused_key")):
-            self._cluster.warn_once(f'{unused}; set key="config" to use the config\'s key, or set key to a function')
-        if not client and (is_default_key or is_replaced(request)):
+        if not client and (self._rule.key == "address" or is_replaced(request)):
             client = _address.parse(request.peer)
         if client:
             self._proxies.check(request, client, not result.allowed)

@@ -1,5 +1,7 @@
 """ASGI and WSGI middleware."""
 
+import inspect
+import traceback
 from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping, Sequence
 from typing import Any, Literal
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
@@ -24,8 +26,8 @@ class ASGIMiddleware:
     """Limits the HTTP requests and WebSocket handshakes of an ASGI application, which finds the Result in scope["state"]["rate_limit"].
 
     limit: the name of a limit or group.
-    key: returns a request's key or named keys. With "config", the keys are read from the request as the limits' `key` settings say.
-        The default is the client's address, or "config" if the limits have conditions.
+    key: required. A function returns a request's key or named keys. With "config", the keys are read from the request as the limits'
+        `key` settings say. With "address", every limit counts the client's address.
     cost: the tokens that a request consumes, or a function that returns them. The default is 1. With 0, only a block or a lockout
         denies the request.
     amounts: returns a request's amounts, for limits with `counts`.
@@ -48,7 +50,7 @@ class ASGIMiddleware:
         client: AsyncClient,
         limit: str,
         *,
-        key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
+        key: Callable[[Request], RequestKey] | Literal["config", "address"] | None = None,
         cost: float | Callable[[Request], float] | None = None,
         amounts: Callable[[Request], Amounts] | None = None,
         capacity: float | Callable[[Request], float] | None = None,
@@ -61,15 +63,28 @@ class ASGIMiddleware:
         skip_preflight: bool = False,
         fallback: Fallback | None = None,
     ) -> None:
-        if not isinstance(client, AsyncClient):
-            raise TypeError("ASGIMiddleware requires an AsyncClient")
         self.app, self._client, self._on_denied = app, client, on_denied
         rule = Rule(
             limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, client_address_header, skip_preflight, fallback
         )
-        self._guard = Guard(client._cluster, rule)
+        self._mistake: Exception | None = None
+        try:
+            if not isinstance(client, AsyncClient):
+                raise TypeError("ASGIMiddleware requires an AsyncClient")
+            self._guard = Guard(client._cluster, rule)
+        except (TypeError, ValueError) as mistake:
+            # Starlette creates its middleware in the lifespan call. A server takes an exception there to mean that the application
+            # has no lifespan, and starts anyway. So __call__ reports a failed startup instead.
+            if not any(frame.f_code.co_name == "build_middleware_stack" for frame, _ in traceback.walk_stack(inspect.currentframe())):
+                raise
+            self._mistake = mistake
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        if self._mistake:
+            if scope["type"] == "lifespan":
+                await receive()
+                await send({"type": "lifespan.startup.failed", "message": f"ASGIMiddleware: {self._mistake}"})
+            raise self._mistake.with_traceback(None)
         if scope["type"] not in ("http", "websocket"):
             await self.app(scope, receive, send)
             return
@@ -153,7 +168,7 @@ class WSGIMiddleware:
         client: Client,
         limit: str,
         *,
-        key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
+        key: Callable[[Request], RequestKey] | Literal["config", "address"] | None = None,
         cost: float | Callable[[Request], float] | None = None,
         amounts: Callable[[Request], Amounts] | None = None,
         capacity: float | Callable[[Request], float] | None = None,

@@ -109,8 +109,13 @@ def address_key(request: object) -> str:
 def client_key(request: Request) -> str:
     """Returns the key of the client that Proxies has found. Without proxy settings, only the peer of a Unix socket is trusted."""
     known: str = request.raw.get(CLIENT) or request.peer
-    client = _address.parse(known) if known else _address.client_behind(LOOPBACK, _hops(request), _address.networks(str(LOOPBACK)))
+    client = _address.parse(known) if known else behind_socket(request)
     return _address.key_of(client) if client else known
+
+
+def behind_socket(request: Request) -> Address:
+    """Returns the client that the peer of a Unix socket has forwarded for."""
+    return _address.client_behind(LOOPBACK, _hops(request), _address.networks(str(LOOPBACK)))
 
 
 def is_unlisted_proxy(request: Request, client: Address) -> bool:

@@ -30,7 +30,7 @@ def rate_limit(
     client: Client,
     limit: str,
     *,
-    key: Callable[[HttpRequest], RequestKey] | Literal["config"] | None = None,
+    key: Callable[[HttpRequest], RequestKey] | Literal["config", "address"] | None = None,
     cost: float | Callable[[HttpRequest], float] | None = None,
     amounts: Callable[[HttpRequest], Amounts] | None = None,
     capacity: float | Callable[[HttpRequest], float] | None = None,

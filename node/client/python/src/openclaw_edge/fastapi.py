@@ -88,7 +88,7 @@ def rate_limit(
     client: AsyncClient,
     limit: str,
     *,
-    key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
+    key: Callable[[Request], RequestKey] | Literal["config", "address"] | None = None,
     cost: float | Callable[[Request], float] | None = None,
     amounts: Callable[[Request], Amounts] | None = None,
     capacity: float | Callable[[Request], float] | None = None,

@@ -28,6 +28,6 @@ func main() {
 	for ready, _ := limiter.Ready(); !ready; ready, _ = limiter.Ready() {
 		time.Sleep(100 * time.Millisecond)
 	}
-	limited := limiter.Middleware(middleware.Config{Limit: "per-ip", OnFailure: middleware.FailOpenOnOutage})
+	limited := limiter.Middleware(middleware.Config{Limit: "per-ip", ByAddress: true, OnFailure: middleware.FailOpenOnOutage})
 	log.Fatal(http.ListenAndServe("127.0.0.1:8000", limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))))
 }
