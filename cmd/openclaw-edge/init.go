@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/setup"
+	"github.com/openclaw/edge/node/config"
 )
 
 type initCmd struct {
@@ -84,8 +85,7 @@ func checkFlags(variables []string, configFile string) (warnings []string, err e
 	if _, err := program.Parse(nil); err != nil {
 		return nil, err
 	}
-	f := program.Struct.(*flags)
-	f.Config, f.Insecure = "", true // the config and its gossip key have their own checks
-	_, _, err = f.config()
-	return misspelledVariables(variables, configFile), err
+	c := config.Default()
+	c.Insecure, c.APIAllowAnonymous, c.Voters = true, true, 1 // these depend on the config, which has its own checks
+	return misspelledVariables(variables, configFile), program.Struct.(*flags).apply(&c)
 }

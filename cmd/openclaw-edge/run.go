@@ -118,6 +118,13 @@ func (f *flags) config() (config.Config, []string, error) {
 	if fileErr != nil && reflect.DeepEqual(c.Limits, config.Default().Limits) { // nothing was read
 		return c, warnings, fileErr
 	}
+	c.Insecure = fileErr != nil // the error may be the reason why the file has no keys
+	flagErr := f.apply(&c)
+	return c, warnings, errors.Join(fileErr, flagErr, access.Check(&c))
+}
+
+// apply lays the flags over c, and checks the result.
+func (f *flags) apply(c *config.Config) error {
 	c.Node, c.Region = cmp.Or(f.Node, c.Node), cmp.Or(f.Region, c.Region)
 	if len(f.Join) > 0 {
 		c.Join = f.Join
@@ -127,7 +134,7 @@ func (f *flags) config() (config.Config, []string, error) {
 	}
 	c.HTTP, c.GRPC, c.Redis, c.Gossip, c.Advertise = f.HTTP, f.GRPC, f.Redis, f.Gossip, f.Advertise
 	c.MetricsPort, c.DataDir, c.HTTPSocket = f.MetricsPort, f.DataDir, f.HTTPSocket
-	c.Insecure = f.Insecure || fileErr != nil // the error may be the reason why the file has no keys
+	c.Insecure = c.Insecure || f.Insecure
 	var modeErr, memoryErr error
 	if f.SocketMode != "" {
 		mode, err := strconv.ParseUint(f.SocketMode, 8, 9)
@@ -137,7 +144,7 @@ func (f *flags) config() (config.Config, []string, error) {
 		c.HTTPSocketMode = os.FileMode(mode)
 	}
 	c.MaxMemory, memoryErr = parseMaxMemory(f.MaxMemory)
-	return c, warnings, errors.Join(fileErr, modeErr, memoryErr, c.Check(), access.Check(&c))
+	return errors.Join(modeErr, memoryErr, c.Check())
 }
 
 // defaultDataDir returns the data directory of a node without --data-dir. With a config file, it
