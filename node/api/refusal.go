@@ -28,9 +28,10 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Detail }
 
-// Blocked is the refusal of a blocked customer.
-func Blocked(customer, reason string) *Refusal {
-	return &Refusal{Status: 403, Detail: customer + " is blocked: " + reason, Reason: ReasonBlocked}
+// Blocked is the refusal of a blocked customer. It never has the operator's note, because a take
+// needs no token, and applications pass its error on.
+func Blocked(customer string) *Refusal {
+	return &Refusal{Status: 403, Detail: customer + " is blocked", Reason: ReasonBlocked}
 }
 
 // ExceedsCapacity returns the error for a cost that a full bucket cannot pay.

@@ -47,7 +47,7 @@ plans:
 		{"GET /v1/usage?og=acme", ``, 400, `no limit is keyed by og`},
 		{"GET /v1/usage", ``, 400, `/v1/usage\?org=acme`},
 		{"PUT /-/plans/org=acme", `{"blocked":"card \"declined\""}`, 200, `"plan":"scale","blocked":"card \\"declined\\""`},
-		{"POST /v1/take/tokens?org=acme&tokens=5", ``, 403, `org=acme is blocked: card \\"declined\\"`},
+		{"POST /v1/take/tokens?org=acme&tokens=5", ``, 403, `org=acme is blocked"`},
 		{"POST /v1/reserve/chat?org=acme&user=ann&model=m1&tokens=4&usd_micros=9", ``, 403, `is blocked`},
 		{"POST /v1/charge/tokens?org=acme&tokens=5", ``, 200, `"used":4005`},
 		{"GET /-/plans", ``, 200, `{"customers":\[{"customer":"org=acme",.*{"customer":"model=m1"`},

@@ -249,8 +249,7 @@ func (l *Limit) Blocked(key string) error {
 	if !l.standing(key).Blocked {
 		return nil
 	}
-	c := l.Customer(key)
-	return api.Blocked(c.Name, c.Blocked)
+	return api.Blocked(l.Customer(key).Name)
 }
 
 // Differs reports whether existing buckets must be adjusted with Adopt before l replaces was,

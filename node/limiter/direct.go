@@ -149,7 +149,7 @@ func (a *Ask) refusal(k *key.Key) error {
 	switch {
 	case a.Blocked:
 		c := cmp.Or(limit.AddressBlock(a.Limit, k), a.Limit.CustomerOf(k.Parts()))
-		return api.Blocked(c.Name, c.Blocked)
+		return api.Blocked(c.Name)
 	case a.TooLarge && !a.Limit.Shadow:
 		return api.ExceedsCapacity(a.Limit.Name, a.Cost, max(a.Limit.Effective(), a.Chain.Capacity).Whole())
 	}

@@ -170,7 +170,7 @@ func TestABlockedCustomerTakesNothing(t *testing.T) {
 		func() error { _, err := n.AskOne("tokens", "acme", 1); return err },
 	} {
 		var no *api.Refusal
-		if err := ask(); !errors.As(err, &no) || no.Status != 403 || !strings.Contains(no.Detail, "org=acme is blocked: unpaid") {
+		if err := ask(); !errors.As(err, &no) || no.Status != 403 || !strings.HasSuffix(no.Detail, "org=acme is blocked") {
 			t.Errorf("%v", err)
 		}
 	}

@@ -49,7 +49,7 @@ func DeclineAll(s *Service, parts []Result) (Result, error) {
 // withholdVerdict makes a prepared result undecided, and drops what Prepare has concluded from
 // plans that may be incomplete.
 func (s *Service) withholdVerdict(res *Result) {
-	res.Customer, res.BlockNote = "", ""
+	res.Customer = ""
 	for i := range res.Asks() {
 		res.Asks()[i].TooLarge = false
 	}

@@ -53,15 +53,14 @@ func (p *Portable) Request() Request {
 	return req
 }
 
-// Outcome is the Result of a Portable.
+// Outcome is the Result of a Portable. The field name "b" is retired.
 type Outcome struct {
-	Reason    api.Reason   `msgpack:"r,omitempty"` // empty if it was allowed
-	Customer  string       `msgpack:"c,omitempty"`
-	BlockNote string       `msgpack:"b,omitempty"`
-	ID        string       `msgpack:"i,omitempty"`
-	Expires   int64        `msgpack:"e,omitempty"` // Unix seconds
-	Key       KeyStatus    `msgpack:"k"`
-	Asks      []askOutcome `msgpack:"a"`
+	Reason   api.Reason   `msgpack:"r,omitempty"` // empty if it was allowed
+	Customer string       `msgpack:"c,omitempty"`
+	ID       string       `msgpack:"i,omitempty"`
+	Expires  int64        `msgpack:"e,omitempty"` // Unix seconds
+	Key      KeyStatus    `msgpack:"k"`
+	Asks     []askOutcome `msgpack:"a"`
 }
 
 type askOutcome struct {
@@ -78,7 +77,7 @@ func flagsOf(a *limiter.Ask) [8]*bool {
 
 // OutcomeOf returns a copy of a result that can be sent to another node.
 func OutcomeOf(res *Result) *Outcome {
-	o := &Outcome{Customer: res.Customer, BlockNote: res.BlockNote, ID: res.ID, Key: res.Key}
+	o := &Outcome{Customer: res.Customer, ID: res.ID, Key: res.Key}
 	if !res.Allowed {
 		o.Reason = cmp.Or(res.Reason, api.ReasonRateLimited)
 	} else if res.ID != "" {
@@ -101,7 +100,7 @@ func OutcomeOf(res *Result) *Outcome {
 // limit that the deciding node did not have is shown as unused.
 func (o *Outcome) ApplyTo(res *Result) {
 	res.Allowed, res.Reason = o.Reason == "", o.Reason
-	res.Customer, res.BlockNote = o.Customer, o.BlockNote
+	res.Customer = o.Customer
 	res.Key = o.Key
 	res.ID = o.ID
 	if o.ID != "" {

@@ -18,8 +18,7 @@ type Result struct {
 	Allowed bool
 	Reason  api.Reason // why the request was denied
 
-	Customer  string // who is blocked, such as org=acme; also set for operations that a block does not stop
-	BlockNote string // the operator's note on the block
+	Customer string // who is blocked, such as org=acme; also set for operations that a block does not stop
 
 	ID      string // ID of the reservation, if one was made
 	Expires time.Time
@@ -85,7 +84,7 @@ func Join(parts []Result) (all Result) {
 		all.set = cmp.Or(all.set, p.set)
 		allowed = allowed && (p.Allowed || p.n == 0)
 		if all.Customer == "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
-			all.Customer, all.BlockNote = p.Customer, p.BlockNote
+			all.Customer = p.Customer
 		}
 	}
 	all.conclude(allowed)
@@ -93,9 +92,7 @@ func Join(parts []Result) (all Result) {
 }
 
 func (r *Result) noteBlock(c crdt.Customer) {
-	if r.Customer == "" {
-		r.Customer, r.BlockNote = c.Name, c.Blocked
-	}
+	r.Customer = cmp.Or(r.Customer, c.Name)
 }
 
 // conclude sets Allowed and Reason. A result can be denied because another request of its batch
@@ -161,7 +158,7 @@ func (r *Result) TightestIndex() int {
 func (r *Result) Err() error {
 	switch r.Reason {
 	case api.ReasonBlocked:
-		return api.Blocked(r.Customer, r.BlockNote)
+		return api.Blocked(r.Customer)
 	case api.ReasonExceedsCapacity:
 		a := r.Tightest()
 		return api.ExceedsCapacity(a.Limit.Name, a.Cost, r.Terms(a).Capacity.Whole())

@@ -40,7 +40,7 @@ func TestABlockEndsOnAllNodes(t *testing.T) {
 		b.Restart()
 		time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 1, 59, 0, time.UTC)))
 		blocked := []string{"daily/acme", "burst/acme", "daily/sheet", "address/10.1.2.3"}
-		wantAll(`^403 .* is blocked: abuse","code":"other","reason":"blocked"`, blocked...)
+		wantAll(`^403 .* is blocked","code":"other","reason":"blocked"`, blocked...)
 		time.Sleep(2 * time.Second)
 		wantAll("^200 ", blocked...)
 		harness.NewOperator(c.Machine).Do("POST /-/restore", backup)
@@ -100,7 +100,7 @@ func TestBlockedNetworks(t *testing.T) {
 			"address/2001:db8:1:2::3": "2001:db8:1::/48", "pair/ann|203.0.113.7": "203.0.113.0/24", "pair?ip=203.0.113.7&user=" + long: "203.0.113.0/24",
 			"pair/" + long + "|2001:db8:1::1": "2001:db8:1::/48",
 		} {
-			b.Want("POST /v1/take/"+bucket, `^403 .*"ip=`+network+" is blocked: abuse")
+			b.Want("POST /v1/take/"+bucket, `^403 .*"ip=`+network+` is blocked"`)
 		}
 		b.OK("POST /v1/take/address/203.0.114.7", "POST /v1/take/address/2001:db8:2::1", "POST /v1/take/daily/203.0.113.7", "POST /v1/take/pair/203.0.113.7|10.0.0.1")
 		b.Want("GET /-/plans", `"ip=203.0.113.0/24","plan":"","blocked":"abuse"`)

@@ -105,7 +105,7 @@ func TestABlockKeepsItsAddressesWhenClientsGrow(t *testing.T) {
 		s.edit(largeClients)
 		for range 2 {
 			s.want(s.neighbor, "^200 ") // the shared bucket now caches that it is not blocked
-			s.want(s.inside, `^403 .*"net=`+s.small+" is blocked: old")
+			s.want(s.inside, `^403 .*"net=`+s.small+` is blocked"`)
 			s.want(s.neighbor, "^200 ")
 			s.Restart()
 			time.Sleep(10 * time.Second)
@@ -139,7 +139,7 @@ func TestABlockKeepsItsAddressesWhenClientsShrink(t *testing.T) {
 	eachPrefixCase(t, largeClients, func(s *prefixStory) {
 		s.edit(smallClients)
 		for range 2 {
-			s.want(s.inside, `^403 .*"net=`+s.large+" is blocked: old")
+			s.want(s.inside, `^403 .*"net=`+s.large+` is blocked"`)
 			s.want(s.neighbor, "^403 ")
 			s.want(s.outside, "^200 ")
 			s.Restart()
@@ -160,7 +160,7 @@ func TestRemovingAnOldBlockLeavesTheWiderNetworkAlone(t *testing.T) {
 			s.OK("PUT " + entry(s.large) + "?blocked=new&plan=pro")
 			for range 2 { // the second request is a retry
 				s.Want(fmt.Sprintf(removal, entry(s.small)), `"customer":"net=`+s.small+`","plan":"","changed".*"blocked_by":"net=`+s.large)
-				s.want(s.inside, "^403 .* is blocked: new")
+				s.want(s.inside, `^403 .*"net=`+s.large+` is blocked"`)
 			}
 			s.Want("PUT "+entry(s.large)+"?blocked=", `"plan":"pro"`)
 			s.want(s.inside, "^200 ")

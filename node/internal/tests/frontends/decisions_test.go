@@ -45,7 +45,7 @@ func TestADenialInABatchAffectsOnlyItsTake(t *testing.T) {
 	f.mustCall("PUT", "/-/plans/org=bad?blocked=unpaid")
 	f.mustCall("PUT", "/-/plans/org=small?plan=small")
 	const takes = `"takes":[{"limit":"quota","key":"ann"},{"limit":"quota","key":"small","cost":3},{"limit":"quota","key":"bad"}`
-	f.expect(f.Call(t, "POST", "/v1/take", `{"atomic":true,`+takes+`]}`).Text, `"status":403,"detail":"takes\[2\]: org=bad is blocked: unpaid","code":"other","reason":"blocked"`)
+	f.expect(f.Call(t, "POST", "/v1/take", `{"atomic":true,`+takes+`]}`).Text, `"status":403,"detail":"takes\[2\]: org=bad is blocked","code":"other","reason":"blocked"`)
 	f.expect(f.Call(t, "POST", "/v1/take", `{`+takes+`,{"limit":"quota","key":"ann","cost":11}]}`).Text, `"status":400,"detail":"takes\[3\]: 11 tokens`)
 	f.expect(f.Call(t, "POST", "/v1/take", `{`+takes+`]}`).Text, `"allowed":true,.*"reason":"exceeds_capacity".*"reason":"blocked"`)
 	if used := f.used("quota/ann"); used != 1 {

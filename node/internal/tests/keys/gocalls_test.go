@@ -23,7 +23,7 @@ func goCalls(n *node.Node, key string) []func() error {
 		func() error {
 			r, err := n.Decide(node.Request{Limit: name, Key: key, Cost: 100})
 			if r.Reason == api.ReasonBlocked {
-				return api.Blocked("", "")
+				return api.Blocked("")
 			}
 			return err
 		},

@@ -236,7 +236,7 @@ func TestWaitersFollowEditsOfTheConfig(t *testing.T) {
 		removed.want("^404 .*unknown limit")
 		small.want(`^200 .*"remaining":2,"capacity":4`)
 		a.OK(`PUT /-/plans/org=acme {"blocked":"unpaid"}`)
-		blocked.want("^403 .*org=acme is blocked: unpaid")
+		blocked.want(`^403 .*org=acme is blocked"`)
 	})
 }
 
