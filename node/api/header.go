@@ -33,7 +33,8 @@ const (
 	HeaderAmounts = "X-RateLimit-Amounts"
 
 	// HeaderTimeout is a request header: the milliseconds for which the client waits. If the call may take longer because of a strict limit, the
-	// node does nothing, and responds with 428 and the timeout to use in the same header.
+	// node does nothing, and responds with 428 and the timeout to use in the same header. A proxy's check is
+	// instead denied as undecided in time.
 	HeaderTimeout = "X-RateLimit-Timeout"
 
 	// HeaderRequireReady is a request header. With the value 1, a node that is not ready does nothing, and responds at once with 503 and HeaderNotReady.

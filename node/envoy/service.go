@@ -146,6 +146,7 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 	e.start.AwaitWindow()
 	set := e.Limiter.InForce()
 	parts, takes := e.match(set, q), make([]decision.Result, len(q.Descriptors))
+	deadline := e.deadlineOf(ctx)
 	var tokens *tokenState
 	for i := range parts {
 		p := &parts[i]
@@ -153,6 +154,7 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 			continue
 		}
 		p.result, p.limits = &takes[i], set.Named(p.rule.Limit)
+		p.deadline = deadline
 		if slices.ContainsFunc(p.limits, usesClaims) {
 			if tokens == nil {
 				verifier, _ := e.Tokens.(*jwt.Verifier)
@@ -182,6 +184,19 @@ func patienceOf(ctx context.Context) time.Duration {
 		return time.Until(deadline) / 2
 	}
 	return startup.MaxWait
+}
+
+// deadlineOf returns when strict limits deny a call as undecided. Envoy sends its timeout as the
+// deadline of the call.
+func (e *Service) deadlineOf(ctx context.Context) time.Time {
+	if !e.Limiter.HasStrict() {
+		return time.Time{}
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return time.Time{}
+	}
+	return decision.DeadlineFor(time.Until(deadline))
 }
 
 // decline answers a prepared request to a loading node, and changes nothing. See decision.Decline.
@@ -281,6 +296,7 @@ func (e *Service) match(set *limit.InForce, q *ratelimitv3.RateLimitRequest) []p
 func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 	d := p.descriptor
 	req := decision.Request{Set: set, Name: p.rule.Limit, Source: p, Attributes: p, Client: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
+	req.Deadline = p.deadline
 	if d.GetLimit() != nil {
 		req.Size, req.HasSize = sizeOf(d.GetLimit())
 		if !req.HasSize || slices.ContainsFunc(set.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {
@@ -397,6 +413,7 @@ type part struct {
 	extra      *operation       // a credit or a charge; nil for most
 	limits     []*limiter.Limit // of its rule
 	tokens     *tokenState      // nil unless one of them uses a claim
+	deadline   time.Time        // see Service.deadlineOf
 }
 
 type operation struct {

@@ -34,7 +34,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	}
 	c := calls.Get().(*call)
 	defer calls.Put(c)
-	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero}
+	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero, Deadline: s.deadlineOf(r)}
 	checked, hasToken := s.checked(r)
 	c.source.Bind(&c.req, checked, s.trust(), true)
 	if r.URL.RawQuery != "" {

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -13,6 +14,19 @@ import (
 const strictTimeout = 4000
 
 var timeoutHeader = http.CanonicalHeaderKey(api.HeaderTimeout)
+
+// deadlineOf returns the deadline of a check. Unlike a client, a proxy cannot retry with a longer
+// timeout, so it gets a denial before its own timeout would let the request pass.
+func (s *API) deadlineOf(r *http.Request) time.Time {
+	if !s.Limiter.HasStrict() || r.Header[timeoutHeader] == nil {
+		return time.Time{}
+	}
+	ms, err := strconv.ParseUint(r.Header.Get(timeoutHeader), 10, 32)
+	if err != nil {
+		return time.Time{}
+	}
+	return decision.DeadlineFor(time.Duration(ms) * time.Millisecond)
+}
 
 // checkTimeout rejects a call that may wait for the coordinator of strict limits, if its client
 // would not wait that long. See api.HeaderTimeout. req is nil for a call that names a reservation.

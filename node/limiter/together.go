@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
@@ -14,6 +16,9 @@ type Ask struct {
 	// TakenAt is the time of the take that a refund to a sliding window gives back, in Unix milliseconds; 0: the newest takes.
 	// It is for use within this module.
 	TakenAt int64
+	// Deadline ends the wait for the coordinator early, unless it is zero. The asks of one operation
+	// have the same. It is for use within this module.
+	Deadline time.Time
 	Decision
 	Chain     Chain
 	hasBucket bool       // DrawHere has opened one

@@ -31,8 +31,9 @@
 # filter. It must overwrite x-user-id, as jwt_authn does with claim_to_headers. Otherwise
 # a client could invent names, or use up the limits of other users.
 #
-# Strict limits need a longer timeout and must fail closed. For them, delete the lines that
-# end in "#default" and remove every "#strict" marker: wait 4 s, then return 503.
+# A strict limit denies a request that its leader has not decided in half of the timeout. To wait
+# for a distant leader or an election, and to fail closed, delete the lines that end in "#default"
+# and remove every "#strict" marker: wait 4 s, then return 503.
 #
 # To use a second node when the first is not ready, remove every "#failover" marker, set its
 # IP address, and raise the timeout of the rate limit filter as its comment says.

@@ -14,7 +14,7 @@ import (
 
 // longTimeouts holds pairs of old and new text that lengthen a proxy's timeouts, so that it does
 // not fail open on a slow machine.
-var longTimeouts = []string{"250ms", "30s", "500ms", "30s"}
+var longTimeouts = []string{"250ms", "30s", "500ms", "30s", "800ms", "30s"}
 
 // countsWrongPasswords checks that wrong passwords count against the per-ip limit, whether or not
 // the proxy also checks a per-user limit after authentication.

@@ -68,7 +68,7 @@ func (w *proxiedAPI) failsOver() {
 		w.with("#failover ", "", w.node, first.address, "10.0.1.2:8080", w.node)
 		var got []int
 		for range 5 {
-			// The header makes a loading node decline before the proxy's own timeout.
+			// With the released files, the header makes a loading node decline before the proxy's timeout.
 			got = append(got, w.call(from(first.client), "GET", "/", "", "X-RateLimit-Timeout", "40").status)
 		}
 		if want := []int{200, 200, 200, 429, 429}; !slices.Equal(got, want) {
@@ -87,7 +87,7 @@ func TestARollingRestartLiftsNoLimit(t *testing.T) {
 			w := newProxied(t, &p, proxyBinary(t, p.program))
 			addresses := []string{process.FreeAddr(t), process.FreeAddr(t)}
 			nodes := []*httptest.Server{startDenyingNode(t, addresses[0]), startDenyingNode(t, addresses[1])}
-			w.with("#failover ", "", w.node, addresses[0], "10.0.1.2:8080", addresses[1], "500ms", "30s")
+			w.with("#failover ", "", w.node, addresses[0], "10.0.1.2:8080", addresses[1], "500ms", "30s", "800ms", "30s")
 			// A long stop lets three health checks fail. After a short one, a proxy still remembers
 			// the first failed request.
 			const long, short = 7, 1

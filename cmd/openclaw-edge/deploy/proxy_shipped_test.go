@@ -367,7 +367,7 @@ func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn() {
 func (w *proxiedAPI) failsOpen() {
 	w.Helper()
 	w.stop()
-	w.write(w.config, strings.NewReplacer("250ms", "1h", "500ms", "1h").Replace(w.read())) // a proxy that waits for its timeout now hangs
+	w.write(w.config, strings.NewReplacer("250ms", "1h", "500ms", "1h", "800ms", "1h").Replace(w.read())) // a proxy that waits for its timeout now hangs
 	w.start()
 	w.stopNode()
 	if w.program == "traefik" {

@@ -54,7 +54,7 @@ func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
 	asks := res.Asks()
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Strict && a.Limit.Unlimited && !a.Exempt {
-			buckets = append(buckets, limiter.Ask{Key: a.Key, Decision: limiter.Decision{Limit: a.Limit}})
+			buckets = append(buckets, limiter.Ask{Key: a.Key, Deadline: a.Deadline, Decision: limiter.Decision{Limit: a.Limit}})
 		}
 	}
 	return buckets

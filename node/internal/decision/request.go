@@ -81,12 +81,20 @@ type Request struct {
 	IdempotencyKey string // makes a retry count once; may be empty
 	Anonymous      bool   // the caller has no API token
 
+	Deadline time.Time // when a strict limit gives up as undecided, if that is early; see DeadlineFor
+
 	TTL time.Duration // lifetime of a reservation or an idempotency key; 0 means reserve.DefaultTTL
 	Age time.Duration // age of the take that a refund without an idempotency key undoes; 0 means that it is in the current window
 
 	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors,
 	// and may be nil.
 	Example func(op Op, name string, keys []string) string
+}
+
+// DeadlineFor returns Request.Deadline for a proxy that allows the request if it has no response
+// within timeout. It leaves half of that time for the network, and at most a second.
+func DeadlineFor(timeout time.Duration) time.Time {
+	return time.Now().Add(timeout - min(timeout/2, time.Second))
 }
 
 // Amount is how much a request uses of something that limits count, such as tokens or money.

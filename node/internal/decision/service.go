@@ -144,6 +144,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	asks := res.Asks()
 	for i, l := range limits {
 		asks[i].Limit, asks[i].Report = l, req.Report
+		asks[i].Deadline = req.Deadline
 	}
 	var unpriced error     // the first error in computing the cost for a limit that may not be skipped
 	var more []limiter.Ask // one ask for each additional value of a repeated cookie
@@ -159,7 +160,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		}
 		err = s.prepareAsk(req, res, a, &k)
 		for _, other := range key.Others(&k) {
-			more = append(more, limiter.Ask{})
+			more = append(more, limiter.Ask{Deadline: req.Deadline})
 			a := &more[len(more)-1]
 			a.Limit, a.Report = l, req.Report
 			err = cmp.Or(err, s.prepareAsk(req, res, a, &other))

@@ -62,7 +62,11 @@ func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began ti
 	}
 	last, asksAgain := s.denials.find(cacheKey, version, s.Round)
 	if last != nil && !asksAgain && last.refreshed != nil { // another request is asking the leader
-		<-last.refreshed
+		select {
+		case <-last.refreshed:
+		case <-time.After(time.Until(deadlineOf(op, began))):
+			return false, false
+		}
 		last, asksAgain = s.denials.find(cacheKey, version, s.Round)
 	}
 	if last != nil && last.refreshed == nil && decodeResult(last.result, op) {

@@ -73,7 +73,7 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 		}
 	}
 	sent := time.Now()
-	results := s.enqueue(r, began)
+	results := s.enqueue(r, began.Add(Deadline))
 	if results == nil {
 		return false
 	}

@@ -59,8 +59,17 @@ func (s *Service) floor() uint64 {
 	return q.lastID + 1
 }
 
-// Forward sends an operation to the leader, waits for at most Deadline, and stores the result in
-// op. It returns false if there was no decision.
+// deadlineOf returns when the caller of an operation stops waiting.
+func deadlineOf(op *limiter.Operation, began time.Time) time.Time {
+	latest := began.Add(Deadline)
+	if len(op.Asks) == 0 || op.Asks[0].Deadline.IsZero() || op.Asks[0].Deadline.After(latest) {
+		return latest
+	}
+	return op.Asks[0].Deadline
+}
+
+// Forward sends an operation to the leader, waits for at most Deadline or until the deadline of its
+// asks, and stores the result in op. It returns false if there was no decision.
 func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
@@ -121,7 +130,7 @@ func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time)
 		isIdempotent: hasKey(op) || op.Kind == limiter.OpShare || op.Kind == private.OpRenew,
 		isDeferrable: op.Kind == limiter.OpShare || op.Kind == limiter.OpCharge,
 	}
-	if results := s.enqueue(r, began); results != nil {
+	if results := s.enqueue(r, deadlineOf(op, began)); results != nil {
 		return results[0]
 	}
 	return nil
@@ -137,8 +146,8 @@ func weightOf(op *limiter.Operation, encoded []byte) int {
 }
 
 // enqueue adds a request to the next batch, and waits for its encoded results. It returns nil if
-// the request cannot be sent, or if there are no results within Deadline after began.
-func (s *Service) enqueue(r *request, began time.Time) [][]byte {
+// the request cannot be sent, or if there are no results by the deadline.
+func (s *Service) enqueue(r *request, deadline time.Time) [][]byte {
 	r.at = time.Now()
 	r.done = make(chan struct{})
 	way := s.way()
@@ -171,12 +180,12 @@ func (s *Service) enqueue(r *request, began time.Time) [][]byte {
 		})
 	}
 	s.mu.Unlock()
-	// If the caller has already waited for another request, its deadline is earlier than that of
-	// the batch.
-	if r.at.Sub(began) > batchDelay {
+	// The caller's deadline is earlier than that of the batch if it has set one, or has already
+	// waited for another request.
+	if deadline.Sub(r.at) < Deadline-batchDelay {
 		select {
 		case <-r.done:
-		case <-time.After(time.Until(began.Add(Deadline))):
+		case <-time.After(time.Until(deadline)):
 			return nil
 		}
 	}

@@ -21,10 +21,10 @@ func (s *Service) Commit(writes []durable.Batch) bool { return s.CommitIn(group.
 // CommitIn is like Commit for writes that were validated against the state of one term, and must
 // not be appended in another. The zero term allows any term.
 func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
-	began := time.Now()
+	deadline := time.Now().Add(Deadline)
 	wasLeader := s.Coordinates()
 	r := &request{writes: writes, isIdempotent: true, term: term, weight: streamWeight + 1} // too heavy to share a batch
-	if s.enqueue(r, began) == nil {
+	if s.enqueue(r, deadline) == nil {
 		return false
 	}
 	s.denials.clear()
@@ -35,7 +35,7 @@ func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
 	// entry before the leader does, so also send an empty request that the leader holds back until
 	// it has applied the entry.
 	merged := s.merge(&entry{writes: writes, madeMS: s.Limiter.Now().UnixMilli()}) == nil
-	return merged && s.enqueue(&request{after: r.entry, isIdempotent: true}, began) != nil
+	return merged && s.enqueue(&request{after: r.entry, isIdempotent: true}, deadline) != nil
 }
 
 // SendAll commits all strict buckets and records of this node. After a restore, the leader would
