@@ -51,9 +51,9 @@ func (g *Gate) IsAPIToken(authorization string) bool {
 	return g.clients != nil && authorization != "" && g.clients.has(bearer(authorization))
 }
 
-// admit returns nil, or the refusal. here: the node listens on loopback only, and was asked by a
-// name of it. Who calls does not matter: behind a proxy on this machine, every client comes from
-// loopback.
+// admit returns nil, or the refusal. here: the node listens on loopback only, and nothing shows that
+// the request comes from elsewhere. The peer's address cannot: behind a proxy on this machine,
+// every client comes from loopback.
 func (g *Gate) admit(who Who, here bool, authorization string) *api.Refusal {
 	switch {
 	case g.Accepts(who, authorization):
@@ -72,7 +72,7 @@ func (g *Gate) admit(who Who, here bool, authorization string) *api.Refusal {
 			Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.clientsIn}
 	case !here:
 		return &api.Refusal{Status: http.StatusForbidden, Code: api.CodeInvalidToken,
-			Detail: "authentication is required because the node listens on a non-loopback address or the request is not from a local client, but no API token is configured; " +
+			Detail: "authentication is required because the node listens on a non-loopback address or the request is not from a local client (it has X-Forwarded-For, or another host or origin), but no API token is configured; " +
 				"add api: {token_env: OPENCLAW_API_TOKEN} to the node's config, restart the node with that variable set to a token (generate one with `openssl rand -hex 32`), " +
 				"and send Authorization: Bearer TOKEN"}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"sync/atomic"
 
@@ -41,7 +40,6 @@ type API struct {
 	requests  *prometheus.CounterVec
 	ignored   *prometheus.CounterVec
 	took      *prometheus.HistogramVec
-	origin    *http.CrossOriginProtection
 	routes    []*route // takes first
 	unknown   *route   // of all other paths
 
@@ -101,7 +99,7 @@ var latencyBounds = []float64{10e-6, 25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3,
 
 // New registers its metrics.
 func New(cfg Config) *API {
-	s := &API{Config: cfg, trusted: netset.Merge(cfg.TrustedProxies), origin: http.NewCrossOriginProtection(), rendered: limit.NewDerived(render),
+	s := &API{Config: cfg, trusted: netset.Merge(cfg.TrustedProxies), rendered: limit.NewDerived(render),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_http_requests_total",
 			Help: "HTTP requests, by status code, route and method.",

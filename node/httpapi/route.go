@@ -202,6 +202,8 @@ func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request
 		return &api.Refusal{Status: http.StatusMethodNotAllowed, Detail: "method not allowed; " + at.pattern + " supports " + allow}
 	case m.who > s.Gate.Free && at.prefix == "/v1/check/" && s.Gate.Accepts(m.who, r.Header.Get(proxyAuthorization)):
 		return nil
+	case m.who == access.Open && m.who <= s.Gate.Free:
+		return s.rejectWebPage(at, r)
 	}
 	return s.authorize(m.who, w, r)
 }
@@ -214,9 +216,7 @@ func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) 
 	if header := r.Header["Authorization"]; len(header) > 0 && s.Gate.Accepts(who, header[0]) {
 		return nil
 	}
-	// A page of another origin could make a browser on this machine send a call.
-	here := access.Loopback(s.Address) && access.Loopback(r.Host) && s.origin.Check(r) == nil
-	no := s.Gate.Ask(who, here, r.Header.Get("Authorization"), r.RemoteAddr)
+	no := s.Gate.Ask(who, s.isLocal(r), r.Header.Get("Authorization"), r.RemoteAddr)
 	if no == nil {
 		return nil
 	}
