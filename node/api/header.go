@@ -26,7 +26,7 @@ const (
 	HeaderLegacyLimit     = "X-RateLimit-Limit"
 	HeaderLegacyRemaining = "X-RateLimit-Remaining"
 	HeaderLegacyReset     = "X-RateLimit-Reset"
-	HeaderIgnored         = "X-RateLimit-Ignored" // parameters of the request that had no effect
+	HeaderIgnored         = "X-RateLimit-Ignored" // idempotency keys of the request that had no effect
 
 	// HeaderAmounts is a request header. With the value "optional", a take treats an amount that it was not given as a check does: it
 	// takes nothing, and requires that a token is left.

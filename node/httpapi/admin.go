@@ -72,6 +72,9 @@ func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, 
 // failover is POST /-/failover: ?on=true or false, or what Alertmanager sends to a webhook
 // (version 4). An alert that fires turns the backup buckets on, all of them resolved off.
 func (s *API) failover(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+	if err := onlyQuery(r, "on"); err != nil {
+		return 0, err
+	}
 	on, given, err := readBool(r, "on")
 	if err == nil && !given {
 		on, err = readWebhook(w, r)

@@ -38,7 +38,6 @@ type API struct {
 	accounts  *account.Service
 	waits     *waiting.Service
 	requests  *prometheus.CounterVec
-	ignored   *prometheus.CounterVec
 	took      *prometheus.HistogramVec
 	routes    []*route // takes first
 	unknown   *route   // of all other paths
@@ -106,10 +105,6 @@ func New(cfg Config) *API {
 		}, []string{"status", "route", "method"}),
 		decisions: decision.Service{Limiter: cfg.Limiter, Reservations: cfg.Reservations},
 		accounts:  cmp.Or(cfg.Accounts, &account.Service{Limiter: cfg.Limiter, Customers: cfg.Customers, Reservations: cfg.Reservations}),
-		ignored: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "openclaw_http_ignored_parameters_total",
-			Help: "Requests with parameters or a body that had no effect, by operation. The response header X-RateLimit-Ignored names them.",
-		}, []string{"operation"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "openclaw_http_request_duration_seconds",
 			Help:    "Latency of HTTP requests from the end of the request headers to the response, by route and status class.",
@@ -120,10 +115,7 @@ func New(cfg Config) *API {
 			Help: "Checks denied by an IP-keyed limit that carried X-Forwarded-For from a sender outside trusted_proxies. All clients of such a proxy share one bucket.",
 		}),
 	}
-	cfg.Metrics.MustRegister(s.requests, s.ignored, s.took, s.untrusted)
-	for _, operation := range []string{"take", "charge", "credit", "reset", "reserve", "settle", "renew"} {
-		s.ignored.WithLabelValues(operation)
-	}
+	cfg.Metrics.MustRegister(s.requests, s.took, s.untrusted)
 	s.waits, _ = cfg.Waits.(*waiting.Service) // a typed field would make its methods public
 	s.start = decision.GateOf(cfg.Limiter)
 	s.buildRoutes()

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -35,10 +36,7 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		return 0, err
 	}
 	if headerKey(r) != "" {
-		s.reportIgnored(w, "take", []string{idempotencyHeader})
-	}
-	if r.URL.RawQuery != "" && r.URL.Query().Has(decision.IdempotencyArg) {
-		s.reportIgnored(w, "take", []string{decision.IdempotencyArg})
+		w.Header()[api.HeaderIgnored] = []string{idempotencyHeader}
 	}
 	if in.Atomic {
 		all := s.decisions.TakeAll(results)
@@ -121,22 +119,25 @@ func (s *API) writeBatch(w http.ResponseWriter, all *decision.Result, results []
 func (s *API) parseInBatch(req *decision.Request, t batchTake) error {
 	var keys map[string]word
 	var args decision.Args
+	var invalid error
 	for name, raw := range t {
 		var value word
 		var err error
 		switch lower := strings.ToLower(name); {
-		case string(raw) == "null":
 		case lower == "limit":
 			err = json.Unmarshal(raw, &req.Name)
 		case lower == "keys":
 			err = json.Unmarshal(raw, &keys)
+		case lower == "key" && string(raw) == "null":
 		case lower == "key":
 			err = value.UnmarshalJSON(raw)
 			req.Key = string(value)
 		default:
-			if err = value.UnmarshalJSON(raw); err == nil {
-				err = args.Add(name, string(value))
+			f := jsonFieldOf(name, raw)
+			if f.invalid != nil {
+				invalid = unreadable(f.invalid, badBody)
 			}
+			err = args.Add(name, f.value)
 		}
 		if err != nil {
 			return unreadable(err, "invalid JSON (%v); "+batchHelp)
@@ -154,6 +155,9 @@ func (s *API) parseInBatch(req *decision.Request, t batchTake) error {
 		}
 	}
 	req.Example = batchExample
+	if invalid != nil {
+		return cmp.Or(args.Only("parameter", s.decisions.ArgNames(req)), invalid)
+	}
 	return s.decisions.Parse(req, args)
 }
 
@@ -163,6 +167,9 @@ func batchExample(_ decision.Op, name string, keys []string) string {
 }
 
 func readBatch(w http.ResponseWriter, r *http.Request) (in batch, err error) {
+	if r.URL.RawQuery != "" {
+		return in, api.Refuse("a batch does not accept a query; %s", batchHelp)
+	}
 	body, err := readBody(w, r)
 	if err != nil {
 		return in, err

@@ -110,7 +110,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 	err := do(&s.decisions, &c.req, &c.res)
 	if err == nil {
 		if header != "" || c.res.Key == decision.KeyIgnored {
-			s.reportIgnoredKeys(w, c, header)
+			reportIgnoredKeys(w, c, header)
 		}
 		if takes && c.req.Attributes != nil {
 			s.detectProxy(c)
@@ -127,21 +127,11 @@ var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 
 // parse completes a request from the query and the body.
 func (s *API) parse(c *call, body received) error {
-	r, req := c.request, &c.req
-	args, err := appendQueryArgs(c.args[:0], r)
-	switch {
-	case req.Op == decision.Read && req.Key != "": // a read with a key in its path ignores invalid and unknown parameters
-		args, _ = paramsOf(r, body, "")
-		args, _ = splitKnown(args, s.decisions.ArgNames(req))
-	case err != nil:
-		return err
-	case r.ContentLength == 0:
-	default:
-		if args, err = paramsOf(r, body, ""); err != nil {
-			return err
-		}
+	args, err := appendParams(c.args[:0], c.request, body)
+	if err != nil {
+		return nameFirst(err, func(name string) error { return s.decisions.CheckName(&c.req, name) })
 	}
-	return s.decisions.ParseKeyed(req, args)
+	return s.decisions.ParseKeyed(&c.req, args)
 }
 
 // bucketPath splits {limit}/{key} and decodes both parts. The key is empty if the path has none;

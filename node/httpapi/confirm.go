@@ -22,9 +22,6 @@ func (s *API) confirmable(next handler) handler {
 			return next(w, r, rest)
 		}
 		if !slices.Equal(values, []string{"majority"}) {
-			if r.Method == http.MethodDelete && strings.HasPrefix(r.URL.Path, "/-/plans/") { // this route has always ignored unknown parameters
-				return next(w, r, rest)
-			}
 			return 0, errcode.With(api.CodeNotApplied, api.Refuse(`confirm must be given once, with the value "majority"; nothing was changed`))
 		}
 		fields := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(f string) bool { return strings.HasPrefix(f, confirmParam+"=") })

@@ -18,7 +18,6 @@ import (
 type field struct {
 	name, value string
 	raw         json.RawMessage // the JSON text of the value, for a JSON field; valid only during the visit
-	bare        bool            // the field is plain text, without = and a value
 	invalid     error           // why the value cannot be read; nil if it can
 }
 
@@ -62,8 +61,8 @@ func eachFormField(text string, visit func(field) error) error {
 		if pair == "" {
 			continue
 		}
-		name, value, named := strings.Cut(pair, "=")
-		f := field{name: name, bare: !named}
+		name, value, _ := strings.Cut(pair, "=")
+		f := field{name: name}
 		if name, f.invalid = url.QueryUnescape(name); f.invalid == nil {
 			f.name = name
 			f.value, f.invalid = url.QueryUnescape(value)
@@ -105,27 +104,31 @@ func eachJSONField(body []byte, visit func(field) error) error {
 		return api.Refuse(badBody, "invalid JSON: "+err.Error())
 	}
 	if body[0] != '{' {
-		return visit(field{bare: true, invalid: errors.New("not a JSON object")})
+		return visit(field{invalid: errors.New("not a JSON object")})
 	}
 	in := json.NewDecoder(bytes.NewReader(body))
 	_, _ = in.Token() // skip the opening brace; the decoder cannot fail, because the text was validated above
 	for in.More() {
 		name, _ := in.Token()
 		_ = in.Decode(&raw)
-		f := field{name: name.(string), raw: raw}
-		var value word
-		switch {
-		case string(raw) == "null": // JavaScript encodes NaN as null
-			f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", api.Redact(f.name))
-		case !utf8.Valid(raw):
-			f.invalid = errors.New("not valid UTF-8")
-		case value.UnmarshalJSON(raw) != nil:
-			f.invalid = api.Refuse("%.64s must be a string or a number", api.Redact(f.name))
-		}
-		f.value = string(value)
-		if err := visit(f); err != nil {
+		if err := visit(jsonFieldOf(name.(string), raw)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func jsonFieldOf(name string, raw json.RawMessage) field {
+	f := field{name: name, raw: raw}
+	var value word
+	switch {
+	case string(raw) == "null": // JavaScript encodes NaN as null
+		f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", api.Redact(name))
+	case !utf8.Valid(raw):
+		f.invalid = errors.New("not valid UTF-8")
+	case value.UnmarshalJSON(raw) != nil:
+		f.invalid = api.Refuse("%.64s must be a string or a number", api.Redact(name))
+	}
+	f.value = string(value)
+	return f
 }

@@ -25,7 +25,7 @@ func headerKey(r *http.Request) string {
 
 // reportIgnoredKeys names, in a response header, the idempotency keys of a call that the decision
 // ignored.
-func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
+func reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	op, ignored := c.req.Op, c.res.Key == decision.KeyIgnored
 	if op == decision.TopUp || op == decision.Read {
 		return
@@ -37,7 +37,9 @@ func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 	if header != "" && (ignored || header != c.req.IdempotencyKey) {
 		names = append(names, idempotencyHeader)
 	}
-	s.reportIgnored(w, op.String(), names)
+	if names != nil {
+		w.Header()[api.HeaderIgnored] = []string{strings.Join(names, ", ")}
+	}
 }
 
 // ageOf returns the age of the take that a refund undoes, or 0.

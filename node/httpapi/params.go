@@ -1,12 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,27 +35,29 @@ func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error)
 
 // readParams reads the query and the body, and rejects whatever it cannot read.
 func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
-	return readParamsWith(w, r, "")
+	return appendParams(nil, r, receive(w, r, nil))
 }
 
-// readParamsWith is like readParams, but keeps the value of one body field as raw JSON text. The
-// parameter nested names that field.
-func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
-	return paramsOf(r, receive(w, r, nil), nested)
-}
-
-// paramsOf is readParamsWith for a body that has been received.
-func paramsOf(r *http.Request, body received, nested string) (decision.Args, error) {
-	args, err := readQueryArgs(r)
+// appendParams is like readParams for a body that has been received.
+func appendParams(args decision.Args, r *http.Request, body received) (decision.Args, error) {
+	args, err := appendQueryArgs(args, r)
 	if err != nil || r.ContentLength == 0 {
 		return args, err
 	}
+	return body.appendArgs(args, "")
+}
+
+// appendArgs appends the fields of the body. It keeps the value of the field nested as raw JSON text.
+func (body received) appendArgs(args decision.Args, nested string) (decision.Args, error) {
 	if body.err != nil {
 		return nil, body.err
 	}
-	err = eachBodyField(body.contentType, body.data, func(f field) error {
+	err := eachBodyField(body.contentType, body.data, func(f field) error {
 		if f.raw != nil && nested != "" && strings.EqualFold(f.name, nested) {
 			return args.Add(f.name, string(f.raw))
+		}
+		if f.invalid != nil && f.raw != nil {
+			return valueError{f.name, unreadable(f.invalid, badBody)}
 		}
 		if f.invalid != nil {
 			return unreadable(f.invalid, badBody)
@@ -63,16 +67,54 @@ func paramsOf(r *http.Request, body received, nested string) (decision.Args, err
 	return args, err
 }
 
-// splitKnown separates the known parameters from the names of the others.
-func splitKnown(args decision.Args, names []string) (known decision.Args, others []string) {
+// valueError says that the value of a JSON field is neither a string nor a number.
+type valueError struct {
+	name string
+	err  error
+}
+
+func (e valueError) Error() string { return e.err.Error() }
+func (e valueError) Unwrap() error { return e.err }
+
+// nameFirst returns err, unless that is about the value of a field whose name checkName rejects.
+// Correcting that value would not help.
+func nameFirst(err error, checkName func(string) error) error {
+	if invalid, ok := errors.AsType[valueError](err); ok {
+		return cmp.Or(checkName(invalid.name), err)
+	}
+	return err
+}
+
+// onlyQuery rejects a query with other parameters than the named ones.
+func onlyQuery(r *http.Request, names ...string) error {
+	args, err := readQueryArgs(r)
+	if err = cmp.Or(err, args.Only("parameter", names)); err != nil {
+		return err
+	}
 	for _, a := range args {
-		if decision.HasName(names, a.Name) {
-			known = append(known, a)
-		} else {
-			others = append(others, a.Name)
+		if !slices.Contains(names, a.Name) {
+			return api.Refuse("%s: write the name of this parameter in lower case", a.Name)
 		}
 	}
-	return known, others
+	return nil
+}
+
+// withQuery returns a handler that accepts only the named parameters, in the query, and no body.
+func withQuery(next handler, names ...string) handler {
+	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+		if err := cmp.Or(onlyQuery(r, names...), noBody(w, r)); err != nil {
+			return 0, err
+		}
+		return next(w, r, rest)
+	}
+}
+
+// noBody rejects a body that has any field.
+func noBody(w http.ResponseWriter, r *http.Request) error {
+	body := receive(w, r, nil)
+	return cmp.Or(body.err, eachBodyField(body.contentType, body.data, func(f field) error {
+		return api.Refuse("%.64s: this request does not accept a body; remove it, and send parameters in the query", api.Redact(f.name))
+	}))
 }
 
 // word is a JSON string or number, decoded to its text.

@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
@@ -72,10 +73,7 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 // {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. Omitted fields stay unchanged.
 // A block may have blocked_for or blocked_until.
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	p, err := readParamsWith(w, r, "overrides")
-	if err == nil {
-		err = p.Only("parameter", []string{"plan", "blocked", "blocked_for", "blocked_until", "overrides"})
-	}
+	p, err := readChange(w, r)
 	optional := func(name string) *string {
 		if value, given := p.Get(name); given {
 			return &value
@@ -138,11 +136,27 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 	})
 }
 
+// readChange reads the parameters of setCustomer.
+func readChange(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
+	names := []string{"plan", "blocked", "blocked_for", "blocked_until", "overrides"}
+	p, err := readQueryArgs(r)
+	if err == nil {
+		p, err = receive(w, r, nil).appendArgs(p, "overrides")
+	}
+	if err != nil {
+		return nil, nameFirst(err, func(name string) error { return decision.Args{{Name: name}}.Only("parameter", names) })
+	}
+	return p, p.Only("parameter", names)
+}
+
 // clearCustomer handles DELETE /-/plans/{customer}, which removes the plan, the block and all
 // overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	if r.URL.Query().Has("overrides") {
 		return 0, api.Refuse(`DELETE does not accept overrides, because it also removes the plan and the block; to remove one override, PUT {"overrides":{"LIMIT":null}}`)
+	}
+	if err := noParams(w, r); err != nil {
+		return 0, err
 	}
 	return s.change(w, r, rest, account.Change{Plan: new(string), Blocked: new(string), Clear: true})
 }
@@ -150,11 +164,14 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 // noParams rejects any parameter of a destructive call, as the caller may expect it to narrow the
 // effect.
 func noParams(w http.ResponseWriter, r *http.Request) error {
-	p, err := readParams(w, r)
-	if err == nil && len(p) > 0 {
-		err = errcode.With(api.CodeNotApplied, api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name)))
+	reject := func(name string) error {
+		return errcode.With(api.CodeNotApplied, api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(name)))
 	}
-	return err
+	p, err := readParams(w, r)
+	if len(p) > 0 {
+		return reject(p[0].Name)
+	}
+	return nameFirst(err, reject)
 }
 
 func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c account.Change) (_ int, err error) {

@@ -46,15 +46,6 @@ func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string)
 	return s.bulk(func(t *transfer) (int, error) { return s.importRatingsFile(t, options) })(w, r, rest)
 }
 
-// onlyQuery rejects a query with other parameters than the named ones.
-func onlyQuery(r *http.Request, names ...string) error {
-	args, err := readQueryArgs(r)
-	if err != nil {
-		return err
-	}
-	return args.Only("parameter", names)
-}
-
 func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int, error) {
 	var file *ratingcsv.File
 	options.Memory = memory.NewEstimate(func() memory.Room {

@@ -70,6 +70,9 @@ func (s *API) readBallot(w http.ResponseWriter, r *http.Request, rest string) (b
 	if b.Subject, err = subjectPath(r, rest); err != nil {
 		return b, err
 	}
+	if r.URL.RawQuery != "" {
+		return b, api.Refuse("send the vote in the body, and no query; %s", ballotHelp)
+	}
 	body, err := readBody(w, r)
 	if err != nil {
 		return b, err
@@ -146,12 +149,8 @@ func (s *API) removeRating(w http.ResponseWriter, r *http.Request, rest string) 
 
 // removePrefix is DELETE /v1/ratings?prefix=spam-.
 func (s *API) removePrefix(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	query, err := readQuery(r, "?prefix=spam-")
-	if err != nil {
-		return 0, err
-	}
-	prefix := query.Get("prefix")
-	if prefix == "" || len(query) > 1 || len(query["prefix"]) > 1 {
+	prefix := r.URL.Query().Get("prefix")
+	if prefix == "" {
 		return 0, api.Refuse("expected only a prefix parameter, as in ?prefix=spam-, which removes all subjects that start with it")
 	}
 	return s.removeRatings(w, r, prefix, true)

@@ -1,11 +1,9 @@
 package httpapi
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -44,7 +42,7 @@ func (s *API) reserveOrReplay() handler {
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	c := calls.Get().(*call)
 	defer calls.Put(c)
-	id, p, err := s.readUsage(w, r, rest, "settle", c.args[:0])
+	id, p, err := s.readUsage(w, r, rest, c.args[:0])
 	if err != nil {
 		return 0, err
 	}
@@ -115,7 +113,7 @@ func (s *API) appendSettledPart(b []byte, p *reserve.Settled) []byte {
 
 // renew is POST /v1/renew/{id}?used=N&ttl=60s: settles what was used so far, and reserves the rest of the estimate under a new id.
 func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	id, p, err := s.readUsage(w, r, rest, "renew", nil)
+	id, p, err := s.readUsage(w, r, rest, nil, "ttl")
 	if err != nil {
 		return 0, err
 	}
@@ -126,44 +124,17 @@ func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Renewed{ID: out.ID, Expires: out.Expires})
 }
 
-// readUsage reads the id and the parameters of a settlement or a renewal. It ignores unknown ones, also in the query: a misspelt amount is
-// still missing, and the config may have changed since the reservation. It appends to args.
-func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route string, args decision.Args) (id string, _ decision.Args, err error) {
+// readUsage reads the id and the parameters of a settlement or a renewal, which it appends to args.
+// more are the names that the route accepts besides the amounts.
+func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest string, args decision.Args, more ...string) (id string, _ decision.Args, err error) {
 	if id, err = pathText(r, rest); err != nil {
 		return "", nil, err
 	}
 	if err := s.checkTimeout(w, r, nil); err != nil {
 		return "", nil, err
 	}
-	body := receive(w, r, nil)
-	known := s.decisions.AppendUsageNames(make([]string, 0, 8), id)
-	if route == "renew" {
-		known = append(known, "ttl")
+	if args, err = appendParams(args, r, receive(w, r, nil)); err != nil {
+		return "", nil, nameFirst(err, func(name string) error { return s.decisions.CheckUsageNames(id, decision.Args{{Name: name}}, more...) })
 	}
-	var ignored ignoredNames
-	err = eachFormField(r.URL.RawQuery, func(f field) error {
-		if decision.HasName(known, f.name) {
-			return cmp.Or(unreadable(f.invalid, badQuery), args.Add(f.name, f.value))
-		}
-		ignored.add(f.name)
-		return nil
-	})
-	if err != nil {
-		return "", nil, err
-	}
-	if r.ContentLength == 0 {
-		s.reportIgnored(w, route, ignored)
-		return id, args, nil
-	}
-	rules := bodyRules{route: route, known: slices.Clone(known), amounts: s.decisions.UsageNames(id), ignored: ignored}
-	rules.check = func(args decision.Args) (err error) {
-		for _, a := range args {
-			if !strings.EqualFold(a.Name, "ttl") && err == nil {
-				_, err = decision.ParseTokens(a.Name, a.Value, 0)
-			}
-		}
-		return err
-	}
-	args, err = s.addBody(w, body, args, rules)
-	return id, args, err
+	return id, args, nil
 }

@@ -151,6 +151,8 @@ type Config struct {
 
 	// CountedAt returns the Amount and InFlight that a limit may have had in a Unix second, if they have changed since. It may be nil.
 	CountedAt func(limit string, second int64) []crdt.Settings
+	// WasCounted reports whether a limit counted an amount before a config change. It may be nil.
+	WasCounted func(amount string) bool
 
 	// IsSetAside tells whether a config change has set aside an estimate that was taken at a time in Unix milliseconds, for a quota in the window
 	// with this start. EditedAt returns the time of the last change that may have. Both may be nil.

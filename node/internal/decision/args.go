@@ -61,13 +61,9 @@ func (args *Args) Add(name, value string) error {
 func (args Args) Only(kind string, names []string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			known := slices.Clone(names)
-			if kind == "parameter" && a.Name != IdempotencyArg { // it is read before the others, so names lacks it
-				known = append(known, IdempotencyArg)
-			}
 			accepted := cmp.Or(strings.Join(names, ", "), "none")
 			return errcode.With(api.CodeUnknownName,
-				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, known, "remove it")))
+				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, names, "remove it")))
 		}
 	}
 	return nil

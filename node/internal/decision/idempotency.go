@@ -78,7 +78,30 @@ func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	if err != nil {
 		return err
 	}
-	return s.Parse(req, args)
+	if err = s.Parse(req, args); err == nil {
+		return nil
+	}
+	if unknown := s.onlyKeyed(req, args); unknown != nil {
+		return s.explainUnknownArg(req, args, unknown)
+	}
+	return err
+}
+
+// CheckName returns the error of ParseKeyed for an unknown name, or nil if it may accept the name.
+func (s *Service) CheckName(req *Request, name string) error {
+	if s.Limits(req) == nil || s.IsIdempotencyArg(req, name) {
+		return nil
+	}
+	return s.onlyKeyed(req, Args{{Name: name}})
+}
+
+// onlyKeyed rejects unknown arguments, with an error that lists the idempotency key as accepted.
+func (s *Service) onlyKeyed(req *Request, args Args) error {
+	names := s.ArgNames(req)
+	if s.IsIdempotencyArg(req, IdempotencyArg) {
+		names = append(names, IdempotencyArg)
+	}
+	return args.Only("parameter", names)
 }
 
 // hasIdempotencyWord reports whether the words of a command contain an idempotency key. If no other

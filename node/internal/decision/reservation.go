@@ -2,6 +2,7 @@ package decision
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -27,10 +28,12 @@ func (s *Service) reserve(req *Request, res *Result) error {
 }
 
 // Settle replaces the estimates of a reservation by what was used. It returns one part for each
-// limit that was reserved. Arguments that none of these limits counts are ignored, because the
-// config may have changed since the reservation was made. If this node does not know the
-// reservation, it asks the other members, for up to a second.
+// limit that was reserved. If this node does not know the reservation, it asks the other members,
+// for up to a second.
 func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
+	if err := s.CheckUsageNames(id, used); err != nil {
+		return nil, err
+	}
 	return s.Reservations.SettleUnlessLost(id, usage{s.Limiter.InForce(), id, used}.of)
 }
 
@@ -38,31 +41,38 @@ func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
 // parameter used holds the usage, and may give the new lifetime as "ttl".
 func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	ttl, err := used.TTL()
-	if err != nil {
+	if err = cmp.Or(s.CheckUsageNames(id, used, "ttl"), err); err != nil {
 		return reserve.Reserved{}, err
 	}
 	return s.Reservations.Renew(id, ttl, usage{s.Limiter.InForce(), id, used}.of)
 }
 
-// UsageNames returns, for each limit of a reservation that needs an amount, the names of the
-// arguments that can report it.
-func (s *Service) UsageNames(id string) (all [][]string) {
+// CheckUsageNames rejects the arguments of a settlement or a renewal that are neither amounts nor
+// in more. An amount that any limit counts, or has counted, is accepted even if the reservation
+// lacks that limit: the config may have changed during the work, whose usage must not be lost.
+func (s *Service) CheckUsageNames(id string, args Args, more ...string) error {
 	set := s.Limiter.InForce()
-	for _, l := range s.Reservations.ReservedOn(id) {
-		if names := appendUsageNames(nil, set, id, l); names != nil {
-			all = append(all, names)
+	for _, a := range args {
+		if HasName(more, a.Name) || s.isAmount(set, a.Name) {
+			continue
+		}
+		var names []string
+		for _, l := range s.Reservations.ReservedOn(id) {
+			names = appendNew(names, appendUsageNames(nil, set, id, l)...)
+		}
+		if err := (Args{a}).Only("parameter", append(names, more...)); err != nil {
+			return err
 		}
 	}
-	return all
+	return nil
 }
 
-// AppendUsageNames appends the names that UsageNames would return, as one flat list.
-func (s *Service) AppendUsageNames(names []string, id string) []string {
-	set := s.Limiter.InForce()
-	for _, l := range s.Reservations.ReservedOn(id) {
-		names = appendUsageNames(names, set, id, l)
+func (s *Service) isAmount(set *limit.InForce, name string) bool {
+	counts := func(l *limiter.Limit) bool { return l.Amount != "" && strings.EqualFold(l.Amount, name) }
+	if strings.EqualFold(name, "used") || slices.ContainsFunc(set.All, counts) {
+		return true
 	}
-	return names
+	return s.Reservations.WasCounted != nil && s.Reservations.WasCounted(name)
 }
 
 // appendUsageNames appends the argument names that can report the usage of one limit. l is the

@@ -11,6 +11,7 @@ package history
 import (
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -157,6 +158,13 @@ func (h *History) TakeWarnings() []string {
 	warnings := h.warnings
 	h.warnings = nil
 	return warnings
+}
+
+// WasCounted reports whether a limit counted an amount before a config change.
+func (h *History) WasCounted(amount string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.retired, func(r retired) bool { return r.Amount != "" && strings.EqualFold(r.Amount, amount) })
 }
 
 // CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they
