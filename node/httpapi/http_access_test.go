@@ -74,6 +74,83 @@ func TestOnLoopbackTheAPINeedsNoToken(t *testing.T) {
 	}
 }
 
+// bothPaths sends a request over a new connection of the fast path, and to the handler of net/http.
+// It returns the statuses.
+func bothPaths(t *testing.T, n harness.Running, call, body string, headers ...string) (statuses [2]int) {
+	method, path, _ := strings.Cut(call, " ")
+	for i, more := range [][]string{nil, {"Pragma", "no-cache"}} { // the fast path hands that header over
+		fixture.Client.CloseIdleConnections()
+		statuses[i] = n.Call(t, method, path, body, slices.Concat(headers, more)...).StatusCode
+	}
+	return statuses
+}
+
+func TestAForwardedRequestIsNotLocal(t *testing.T) {
+	n := harness.StartNode(t, slow(t))
+	for _, header := range []string{"X-Forwarded-For", "Forwarded", "X-Real-IP", "X-Forwarded-Proto", "Via"} {
+		vote := map[bool]int{true: 200, false: 403}[header == "X-Forwarded-For"]
+		for call, want := range map[string]int{
+			"POST /v1/topup/per-user/ann?tokens=5":          403,
+			"POST /v1/credit/per-user/ann":                  403,
+			"POST /v1/reserve/per-user/ann":                 403,
+			"GET /v1/usage?X-User-ID=ann":                   403,
+			"GET /v1/ratings/tea":                           403,
+			"POST /v1/observe/per-ip/192.0.2.1?status=404":  403,
+			"POST /v1/observe/per-ip?status=404&ip=1.2.3.4": 403,
+			"POST /v1/observe/per-ip":                       403,
+			"POST /v1/observe/per-ip?status=404":            200,
+			"POST /v1/take/per-user/ann":                    200,
+			"POST /v1/ratings/tea":                          vote,
+		} {
+			body := map[bool]string{true: `{"vote":1}`}[call == "POST /v1/ratings/tea"]
+			if got := bothPaths(t, n, call, body, header, "203.0.113.7"); got != [2]int{want, want} {
+				t.Errorf("%s with %s: %v, want %d", call, header, got, want)
+			}
+		}
+	}
+}
+
+func TestAPageOfAnotherOriginSpendsNothing(t *testing.T) {
+	n := harness.StartNode(t, slow(t))
+	calls := map[string]string{
+		"POST /v1/take/per-user/ann": "",
+		"POST /v1/take":              `{"takes":[{"limit":"per-user","key":"ann"}]}`,
+		"POST /json":                 `{"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"ann"}]}]}`,
+		"GET /v1/check/per-ip":       "",
+		"POST /v1/check/per-ip":      "",
+		"POST /v1/ratings/tea":       `{"vote":1,"rater":"ann"}`,
+	}
+	for _, c := range []struct {
+		headers []string
+		want    int
+	}{
+		{[]string{"Sec-Fetch-Site", "cross-site"}, 403},
+		{[]string{"Sec-Fetch-Site", "same-site", "Origin", "http://127.0.0.1:1"}, 403},
+		{[]string{"Origin", "https://other.example"}, 403},
+		{[]string{"Origin", "null"}, 403},
+		{[]string{"Sec-Fetch-Site", "same-origin", "Origin", "http://" + n.HTTPAddr}, 200},
+		{[]string{"Origin", "http://" + n.HTTPAddr}, 200},
+		{[]string{"Sec-Fetch-Mode", "cors"}, 200}, // Node.js
+		{[]string{"Origin", "https://other.example", "Authorization", fixture.OperatorBearer(t, &n.Config)}, 200},
+	} {
+		for call, body := range calls {
+			if got := bothPaths(t, n, call, body, c.headers...); got != [2]int{c.want, c.want} {
+				t.Errorf("%s with %q: %v, want %d", call, c.headers, got, c.want)
+			}
+		}
+	}
+	for _, proxy := range [][]string{{"X-Forwarded-For", "203.0.113.7"}, {"X-Original-URI", "/"}, {"Connection", "close"}} {
+		headers := append(proxy, "Sec-Fetch-Site", "cross-site", "Origin", "https://other.example")
+		if got := bothPaths(t, n, "GET /v1/check/per-ip", "", headers...); got != [2]int{200, 200} {
+			t.Errorf("a proxy's check with %q: %v", proxy, got)
+		}
+	}
+	s := harness.IdleServer(t, fixture.Config(t))
+	if w := fixture.Serve(s, "POST /v1/take/per-user/ann", "other.example:8080", "Origin", "http://other.example:8080"); w.Code != 403 {
+		t.Errorf("a page whose name leads to loopback: %d", w.Code)
+	}
+}
+
 func codeOf(w *httptest.ResponseRecorder) api.Code {
 	var p api.Problem
 	_ = json.Unmarshal(w.Body.Bytes(), &p) // other bodies have no code

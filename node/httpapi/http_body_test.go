@@ -2,12 +2,9 @@ package httpapi_test
 
 import (
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
@@ -42,21 +39,21 @@ func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 		{"charge/per-user/ann", `{"cost":150}`, `"cost":150,"used":200,"remaining":0,"debt":100,"capacity":100,`},
 		{"credit/per-user/ann", `{"tokens":150}`, `"tokens":150,"remaining":50,`},
 		{"take/per-user/ann", `{"cost":1.5}`, `cost must be an integer`},
-		{"charge/per-user/ann", `{"cots":5}`, `cots: unknown parameter (accepted: cost); did you mean cost?`},
+		{"charge/per-user/ann", `{"cots":5}`, `cots: unknown parameter (accepted: cost, idempotency_key); did you mean cost?`},
 		{"charge/per-user/ann?cost=5", `{"cost":50}`, `cost appears twice; specify it once`},
 		{"take/per-user/ann", `{"cost":5,"cost":50}`, `cost appears twice`},
 		{"take/per-user/ann", `{"cost":{"input":5}}`, `cost must be a string or a number`},
 		{"take/per-user/ann", `{"cost":5`, `expected a form such as cost=1, or JSON such as {\"cost\": 1}`},
 		{"take/per-user/ann", `{"cost":5} {"cost":5}`, `invalid JSON`},
 		{"take/per-user/ann", "\xff\xfe{\x00}\x00", `not valid UTF-8`},
-		{"take/per-user/ann", `{"amount":500}`, `amount: unknown parameter (accepted: cost)`},
+		{"take/per-user/ann", `{"amount":500}`, `amount: unknown parameter (accepted: cost, idempotency_key)`},
 		{"take/per-user/ann", `{"idempotencyKey":"a"}`, `idempotencyKey: unknown parameter`},
 		{"take/per-user/ann?cost=5", `{"cost":50}`, `cost appears twice`},
 		{"take/per-user/ann?cost=5", `{"idempotency_key":"a"`, `invalid JSON`},
 		{"reserve/per-user/ann", `amount=500`, `amount: unknown parameter`},
 		{"credit/per-user/ann", `{"tokens":5,"id":"a"}`, `id: unknown parameter`},
-		{"charge/per-user/ann", `five`, `five: unknown parameter (accepted: cost)`},
-		{"take/per-user?X-User-ID=ann&tokens=5", ``, `tokens: unknown parameter (accepted: X-User-ID, cost)`},
+		{"charge/per-user/ann", `five`, `five: unknown parameter (accepted: cost, idempotency_key)`},
+		{"take/per-user?X-User-ID=ann&tokens=5", ``, `tokens: unknown parameter (accepted: X-User-ID, cost, idempotency_key)`},
 	} {
 		if a := n.Call(t, "POST", "/v1/"+c.call, c.body); !strings.Contains(a.Text, c.want) {
 			t.Errorf("%d: %s %q: %s\nwant %s", i, c.call, c.body, a.Text, c.want)
@@ -127,58 +124,49 @@ func TestAMultipartFormIsRead(t *testing.T) {
 	}
 }
 
-func TestASettlementReportsTheContentThatItIgnores(t *testing.T) {
+// No call that changes something ignores a parameter. The error names it, whatever its value.
+func TestAnUnknownParameterIsRejectedByItsName(t *testing.T) {
 	n := harness.StartNode(t, slow(t))
-	large := strings.Repeat("x", 70_000)
-	cases := []struct{ query, body, amount, ignored string }{ // N is the name of the amount
-		{"N=5", `{"request_id":"x"}`, "5", "request_id"},
-		{"", `{"N":5,"meta":{"N":9},"tags":[1],"none":null,"a b\n":1}`, "5", "meta, tags, none, a+b%0A"},
-		{"N=5", `plain text, 100% of it; really`, "5", "(body)"},
-		{"N=5", "\xff\x00\x01", "5", "(body)"},
-		{"N=5", `[{"N":9}]`, "5", "(body)"},
-		{"", `{"prompt":"` + large + `","N":5}`, "5", "prompt"},
-		{"", "{\"name\":\"Ren\xe9\",\"N\":5}", "5", "name"},
-		{"", `request_id=x&N=5`, "5", "request_id"},
-		{"N=5", `{"N":9}`, "5", "N"},
-		{"N=5", `{"N":"many"}`, "5", "N"},
-		{"N=5", `{"N":9`, "5", "(body)"},
-		{"N=5", `{"ttl":30}`, "5", "ttl"},
-		{"N=5", `{"ttl":"5h"}`, "5", "ttl"},
-		{"N=5", ``, "5", ""},
-		{"", `{"N":5`, "400", ""},
-		{"", `{"N":"many"}`, "400", ""},
-		{"", `{"N":null,"request_id":"x"}`, "400", ""},
-		{"", `N=5;a=b`, "400", ""},
-		{"N=5", strings.Repeat(large, 15), "413", ""},
-	}
-	reported, named := 0, strings.NewReplacer("N", "used").Replace
-	for i, c := range cases {
-		id := fixture.IDOf(n.Call(t, "POST", fmt.Sprint("/v1/reserve/per-user/", i, "?cost=50"), "").Text)
-		a := n.Call(t, "POST", "/v1/settle/"+id+"?"+named(c.query), named(c.body))
-		got := strconv.Itoa(a.StatusCode)
-		if m := regexp.MustCompile(`"used":(\d+)`).FindStringSubmatch(a.Text); m != nil && a.StatusCode == 200 {
-			got = m[1]
-		}
-		if ignored := a.Header.Get(api.HeaderIgnored); got != c.amount || ignored != named(c.ignored) {
-			t.Errorf("%s %.40q: %s, ignored %q; want %s, %q", c.query, c.body, got, ignored, c.amount, c.ignored)
-		}
-		if c.ignored != "" {
-			reported++
+	id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/per-user/ann?cost=50", "").Text)
+	operator := []string{"Authorization", fixture.OperatorBearer(t, &n.Config)}
+	for _, call := range []string{
+		"POST /v1/take/per-user/ann?", "POST /v1/reserve/per-user/ann?", "POST /v1/charge/per-user/ann?", "POST /v1/credit/per-user/ann?",
+		"POST /v1/refund/per-user/ann?", "POST /v1/reset/per-user/ann?", "GET /v1/buckets/per-user/ann?",
+		"POST /v1/settle/" + id + "?used=5&", "POST /v1/renew/" + id + "?used=5&",
+		"PUT /-/plans/org=acme?", "DELETE /-/plans/org=acme?", "POST /-/erase/org=acme?", "GET /-/plans?",
+		"GET /v1/ratings?", "DELETE /v1/ratings/tea?", "DELETE /v1/ratings?prefix=t&", "DELETE /-/votes/ann?", "GET /v1/top?",
+		"POST /-/reload?", "POST /-/forget/edge-9?", "POST /-/refill?paused=true&", "POST /-/snapshot?",
+	} {
+		method, path, _ := strings.Cut(call, " ")
+		for _, c := range []struct{ query, body string }{
+			{"extra=1", ""}, {"", "extra=1"}, {"", `{"extra":1}`}, {"", `{"extra":null}`}, {"", `{"extra":{"a":1}}`},
+		} {
+			if a := n.Call(t, method, path+c.query, c.body, operator...); a.StatusCode != 400 || !strings.Contains(a.Text, `"extra: `) {
+				t.Errorf("%s%s %s: %s", call, c.query, c.body, a.Text)
+			}
 		}
 	}
-	n.Scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation="settle"} %d`, reported))
-	id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").Text)
-	if a := n.Call(t, "POST", "/v1/settle/"+id+"?used=7&trace=1&trace=2&x=%zz", ""); a.StatusCode != 200 || a.Header.Get(api.HeaderIgnored) != "trace, x" {
-		t.Errorf("%s, ignored %q", a.Text, a.Header.Get(api.HeaderIgnored))
-	}
-}
-
-func TestABatchReportsAnIdempotencyKeyAsIgnored(t *testing.T) {
-	n := harness.StartNode(t, slow(t))
-	for query, want := range map[string]string{"": "", "?idempotency_key=a": "idempotency_key"} {
-		a := n.Call(t, "POST", "/v1/take"+query, `{"takes":[{"limit":"per-user","key":"ann"}]}`)
-		if got := a.Header.Get(api.HeaderIgnored); a.StatusCode != 200 || got != want {
-			t.Errorf("%q: status %d, ignored %q; want 200, %q", query, a.StatusCode, got, want)
+	const batch = `{"takes":[{"limit":"per-user","key":"ann"%s}]}`
+	for _, c := range []struct{ path, body, want string }{
+		{"/v1/take", fmt.Sprintf(batch, `,"extra":null`), "extra: unknown parameter (accepted: cost)"},
+		{"/v1/take", fmt.Sprintf(batch, `,"extra":{}`), "extra: unknown parameter (accepted: cost)"},
+		{"/v1/take", fmt.Sprintf(batch, `,"cost":null`), "cost must not be null"},
+		{"/v1/take?idempotency_key=a", fmt.Sprintf(batch, ""), "does not accept a query"},
+		{"/v1/take/per-user/ann", `{"idempotency_key":null}`, "idempotency_key must not be null"},
+		{"/v1/ratings/tea?rater=ann", `{"vote":1}`, "no query"},
+		{"/-/failover?on=true&extra=1", "", "extra: unknown parameter (accepted: on)"},
+		{"/-/reload?Force=true", "", "lower case"},
+		{"/v1/settle/" + id + "?used=5", `{"used":9}`, "used appears twice"},
+		{"/v1/settle/" + id + "?used=5", `{"used":9`, "invalid JSON"},
+		{"/v1/settle/" + id, `{"used":null}`, "used must not be null"},
+		{"/v1/settle/" + id, `{"used":5,"ttl":"1m"}`, "ttl: unknown parameter (accepted: used)"},
+		{"/v1/renew/" + id, `{"used":5,"tll":"1m"}`, "(accepted: used, ttl); did you mean ttl?"},
+	} {
+		if a := n.Call(t, "POST", c.path, c.body); a.StatusCode != 400 || !strings.Contains(a.Text, c.want) {
+			t.Errorf("%s %s: %s\nwant %s", c.path, c.body, a.Text, c.want)
 		}
+	}
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"reserved":50,`) || !strings.Contains(a.Text, `"remaining":50,`) {
+		t.Errorf("a rejected call has changed the bucket: %s", a.Text)
 	}
 }

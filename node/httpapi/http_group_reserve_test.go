@@ -49,8 +49,8 @@ func TestAGroupIsReservedAndSettled(t *testing.T) {
 		{"/v1/credit/money/acme?tokens=0", 400, `tokens must be an integer from 1`},
 		{"/v1/credit/money/acme?tokens=3", 200, `"limit":"money","key":"acme","tokens":3,`},
 		{"/v1/charge/money/acme?usd_micros=3&cost=1", 200, `"cost":3,`},
-		{"/v1/credit/tokens?org=acme&cots=1", 400, `cots: unknown parameter \(accepted: org, tokens\); remove it`},
-		{"/v1/credit/tokens/acme?cots=1", 400, `cots: unknown parameter \(accepted: tokens\); remove it`},
+		{"/v1/credit/tokens?org=acme&cots=1", 400, `cots: unknown parameter \(accepted: org, tokens, idempotency_key\); remove it`},
+		{"/v1/credit/tokens/acme?cots=1", 400, `cots: unknown parameter \(accepted: tokens, idempotency_key\); remove it`},
 		{"/v1/take/chat?org=acme&user=ann&model=m1&tokens=1&usd_micros=1", 400, `gpu is a concurrency limit; acquire it with /v1/reserve`},
 	} {
 		if a := n.Call(t, "POST", c.path, ""); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.Text) {

@@ -18,17 +18,11 @@ info:
 
     Parameters shown in the query string can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up.
 
-    | Endpoint | Unknown query parameter | Unknown body field | Same name in query and body |
-    | --- | --- | --- | --- |
-    | take, charge, credit, reserve, top-up, batch | 400 | 400 | 400 |
-    | settle, renew | ignored | ignored | the query applies |
-    | check | ignored | the body is not read | the body is not read |
+    An unknown or repeated parameter, malformed JSON and an invalid value are rejected with 400. The exceptions are:
 
-    Except on checks, the response header `X-RateLimit-Ignored` lists what was ignored, and `openclaw_http_ignored_parameters_total` counts such requests.
-    A body that has no named fields is listed as `(body)`.
-
-    A body with malformed JSON or an invalid value is rejected with 400, because the request could be undercounted. A settlement or a renewal
-    ignores such a body if the query already gives the amount.
+    - A check ignores unknown parameters, which may be its client's, and does not read the body.
+    - A settlement or a renewal accepts `used`, and any amount that a limit counts or has counted, because the config may have changed since the reservation.
+    - A read that has no parameters ignores the query.
 
     ## Hashes without a prefix
 
@@ -162,7 +156,7 @@ components:
         RateLimit-Policy: {description: "The capacity (q), and the seconds that it covers (w).", schema: {type: string}}
         X-RateLimit-Warning: {description: The limits that are past a warn_at threshold., schema: {type: string}}
         X-RateLimit-Warned-At: {description: The highest threshold that each of them has passed., schema: {type: string}}
-        X-RateLimit-Ignored: {description: Parameters that had no effect., schema: {type: string}}
+        X-RateLimit-Ignored: {description: Idempotency keys that had no effect., schema: {type: string}}
       content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
     Denied:
       description: The request is denied, and nothing was consumed.
@@ -782,7 +776,8 @@ paths:
         tags: [decisions]
         security: *open
         parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string},
-          {name: headers, in: query, description: "With the value denied, an allowed check has no rate limit headers.", schema: *string}]
+          {name: headers, in: query, description: "With the value denied, an allowed check has no rate limit headers.", schema: *string},
+          {name: X-RateLimit-Timeout, in: header, description: "The milliseconds for which the proxy waits. A strict limit denies as undecided after half of them, or a second before their end if that is later.", schema: *integer}]
         responses:
           "200": {description: The request is allowed., headers: *headers}
           "429":

@@ -1,8 +1,10 @@
 package process_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,10 +22,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// frontEnds returns a function for each protocol that takes a user's single token from the strict
-// limit "offer". Each function returns "allowed", "denied" or what went wrong, and never retries.
-func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) string {
-	var addrs config.Addresses
+func addressesOf(t *testing.T, n *process.Node) (addrs config.Addresses) {
 	text, err := os.ReadFile(filepath.Join(n.Dir, "addresses.json"))
 	if err == nil {
 		err = json.Unmarshal(text, &addrs)
@@ -31,12 +30,31 @@ func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addrs.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	return addrs
+}
+
+func envoyClient(t *testing.T, n *process.Node) ratelimitv3.RateLimitServiceClient {
+	conn, err := grpc.NewClient("passthrough:///"+addressesOf(t, n).GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	redis := goredis.NewClient(&goredis.Options{Addr: addrs.Redis, MaxRetries: -1, ReadTimeout: soon})
+	return ratelimitv3.NewRateLimitServiceClient(conn)
+}
+
+// offerOf returns Envoy's request for a user's token of the strict limit "offer".
+func offerOf(user string) *ratelimitv3.RateLimitRequest {
+	return &ratelimitv3.RateLimitRequest{
+		Domain:      "edge",
+		Descriptors: []*commonv3.RateLimitDescriptor{{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "user", Value: user}}}},
+	}
+}
+
+// frontEnds returns a function for each protocol that takes a user's single token from the strict
+// limit "offer". Each function returns "allowed", "denied" or what went wrong, and never retries.
+func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) string {
+	envoy := envoyClient(t, n)
+	redis := goredis.NewClient(&goredis.Options{Addr: addressesOf(t, n).Redis, MaxRetries: -1, ReadTimeout: soon})
 	t.Cleanup(func() { redis.Close() })
 	results := map[bool]string{true: "allowed", false: "denied"}
 	return map[string]func(string) string{
@@ -51,10 +69,7 @@ func frontEnds(t *testing.T, n *process.Node) map[string]func(user string) strin
 			return results[reply[0] == 0]
 		},
 		"gRPC": func(user string) string {
-			response, err := ratelimitv3.NewRateLimitServiceClient(conn).ShouldRateLimit(t.Context(), &ratelimitv3.RateLimitRequest{
-				Domain:      "edge",
-				Descriptors: []*commonv3.RateLimitDescriptor{{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "user", Value: user}}}},
-			})
+			response, err := envoy.ShouldRateLimit(t.Context(), offerOf(user))
 			if err != nil {
 				return err.Error()
 			}
@@ -103,5 +118,40 @@ func TestAStopAnswersWaitingStrictRequests(t *testing.T) {
 			stopped.Stop()
 			clients.Wait()
 		})
+	}
+}
+
+// A proxy allows a request when its timeout ends. Without a deadline, these requests would wait for
+// the next leader, which needs 1 s of silence, and which would allow them.
+func TestAProxyIsDeniedBeforeItsTimeoutWhileTheLeaderHangs(t *testing.T) {
+	c := newStrictCluster(t)
+	coordinator, others := c.roles()
+	envoy := envoyClient(t, others[0])
+	if _, err := envoy.ShouldRateLimit(t.Context(), offerOf("first")); err != nil { // opens the connection
+		t.Fatal(err)
+	}
+	coordinator.Pause()
+	var proxies sync.WaitGroup
+	proxies.Go(func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 900*time.Millisecond)
+		defer cancel()
+		response, err := envoy.ShouldRateLimit(ctx, offerOf("ann"))
+		if err != nil || response.GetOverallCode() != ratelimitv3.RateLimitResponse_OVER_LIMIT {
+			t.Errorf("Envoy: %v, %v", response, err)
+		}
+	})
+	defer proxies.Wait()
+	check, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+others[0].HTTP+"/v1/check/offer", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	check.Header = http.Header{"X-Ratelimit-Timeout": {"500"}, "X-User-Id": {"bob"}}
+	response, err := http.DefaultClient.Do(check)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if reason := response.Header.Get("X-RateLimit-Reason"); reason != "undecided" {
+		t.Errorf("a check: status %d, reason %q", response.StatusCode, reason)
 	}
 }

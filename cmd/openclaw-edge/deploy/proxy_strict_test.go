@@ -89,3 +89,35 @@ func (w *proxiedAPI) failsClosed() {
 		w.Errorf("a preflight request without a node: %+v, want 200", r)
 	}
 }
+
+// A node can deny in time only if it knows the proxy's timeout. A visitor cannot announce a longer one.
+func TestProxiesSendTheirTimeout(t *testing.T) {
+	tier.Integration(t)
+	for _, p := range append(proxiesWithFailover(), nginxBasic) {
+		t.Run(p.file, func(t *testing.T) {
+			w := newProxied(t, &p, proxyBinary(t, p.program))
+			echo := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+				if timeout := r.Header.Values("X-RateLimit-Timeout"); r.Header.Get("X-Echo") != "" {
+					rw.Header().Set("Retry-After", strings.Join(timeout, ","))
+					rw.WriteHeader(http.StatusTooManyRequests)
+				}
+			}))
+			defer echo.Close()
+			address := echo.Listener.Addr().String()
+			variants := map[string]string{"#none ": "500", "#failover ": "800"}
+			if p.file == nginxBasic.file {
+				delete(variants, "#failover ")
+			}
+			for marker, want := range variants {
+				if !strings.Contains(w.shipped, " "+want+"ms") {
+					t.Errorf("the file has no timeout of %s ms", want)
+				}
+				w.with(append([]string{marker, "", w.node, address, "10.0.1.2:8080", address}, longTimeouts...)...)
+				r := w.call(from("127.0.0.2"), "GET", "/", "", "X-Echo", "1", "X-RateLimit-Timeout", "9000")
+				if got := r.header.Get("Retry-After"); got != want {
+					t.Errorf("%s: the node got the timeout %q, want %s", marker, got, want)
+				}
+			}
+		})
+	}
+}

@@ -88,7 +88,7 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 		{"POST", "/v1/take/burst/ann", nil, 400, `burst is keyed by org, user; write /v1/take/burst\?org=…&user=…`, "1 1 0"},
 		{"GET", "/v1/buckets/burst/acme%7Cann", nil, 200, `"key":"acme\|ann"`, "1 1 0"},
 		{"POST", "/v1/take/chat?org=acme", nil, 400, `the key user is missing`, "1 1 0"},
-		{"POST", "/v1/take/chat?org=acme&usr=ann", nil, 400, `usr: unknown parameter \(accepted: org, user, cost\); did you mean user\?`, "1 1 0"},
+		{"POST", "/v1/take/chat?org=acme&usr=ann", nil, 400, `usr: unknown parameter \(accepted: org, user, cost, idempotency_key\); did you mean user\?`, "1 1 0"},
 		{"POST", "/v1/take/chat?org=acme&user=ann&user=bob", nil, 400, `user appears twice`, "1 1 0"},
 		{"POST", "/v1/take/chat?org=acme&user=ann&cost=4", nil, 400, `more than the capacity of \\"burst\\"`, "1 1 0"},
 		{"POST", "/v1/take/chat", nil, 400, `chat is keyed by org, user`, "1 1 0"},

@@ -274,3 +274,23 @@ func TestCallsContinueInAClusterWithAnotherName(t *testing.T) {
 		o.Want("GET /v1/buckets/quota/ann", `"used":94,`)
 	})
 }
+
+// Work that began before a config change keeps reporting the amount of a removed limit, also after
+// a renewal. Rejecting that would lose the usage of the other limits.
+func TestASettlementAcceptsTheAmountOfARemovedLimit(t *testing.T) {
+	const limits = `limits:
+- {name: a, key: org, counts: words, capacity: 300, window: day}
+- {name: b, key: org, %s capacity: 300, window: day}
+groups: {g: [a, b]}`
+	harness.Story(t, 1, fmt.Sprintf(limits, "counts: cents,"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		id := fixture.IDOf(n.Want("POST /v1/reserve/g/acme?words=100&cents=5", "^200 "))
+		time.Sleep(3 * time.Second)
+		n.Reload(2, fmt.Sprintf(limits, ""))
+		time.Sleep(3 * time.Second)
+		id = fixture.IDOf(n.Want("POST /v1/renew/"+id+"?words=10&cents=1", "^200 "))
+		n.Want("POST /v1/settle/"+id+"?words=20&cent=1", "^400 .*cent: unknown parameter")
+		n.Want("POST /v1/settle/"+id+"?words=20&cents=1", "^200 ")
+		n.Want("GET /v1/buckets/a/acme", `"used":30,`)
+	})
+}
