@@ -166,7 +166,7 @@ func TestAnUnknownParameterIsRejectedByItsName(t *testing.T) {
 			t.Errorf("%s %s: %s\nwant %s", c.path, c.body, a.Text, c.want)
 		}
 	}
-	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"reserved":50,`) || !strings.Contains(a.Text, `"remaining":50,`) {
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"used":50,"reserved":50,`) {
 		t.Errorf("a rejected call has changed the bucket: %s", a.Text)
 	}
 }

@@ -22,7 +22,7 @@ func TestAnAnonymousVoteIsChargedToItsAddress(t *testing.T) {
 func TestARemovalKnowsOnlyItsPrefix(t *testing.T) {
 	for _, query := range []string{"", "top=5", "prefix=spam-&top=5", "prefix=spam-&top=x", "prefix=a&prefix=b"} {
 		r := httptest.NewRequest("DELETE", "/v1/ratings?"+query, nil)
-		if _, err := new(API).removePrefix(httptest.NewRecorder(), r, ""); err == nil {
+		if _, err := withQuery(new(API).removePrefix, "prefix")(httptest.NewRecorder(), r, ""); err == nil {
 			t.Errorf("%q is not refused", query)
 		}
 	}
