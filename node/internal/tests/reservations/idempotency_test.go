@@ -284,11 +284,15 @@ func TestASettlementAcceptsTheAmountOfARemovedLimit(t *testing.T) {
 groups: {g: [a, b]}`
 	harness.Story(t, 1, fmt.Sprintf(limits, "counts: cents,"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
-		id := fixture.IDOf(n.Want("POST /v1/reserve/g/acme?words=100&cents=5", "^200 "))
+		newID := func(call string) string {
+			_, body, _ := strings.Cut(n.Want(call, "^200 "), "{")
+			return fixture.IDOf(body)
+		}
+		id := newID("POST /v1/reserve/g/acme?words=100&cents=5")
 		time.Sleep(3 * time.Second)
 		n.Reload(2, fmt.Sprintf(limits, ""))
 		time.Sleep(3 * time.Second)
-		id = fixture.IDOf(n.Want("POST /v1/renew/"+id+"?words=10&cents=1", "^200 "))
+		id = newID("POST /v1/renew/" + id + "?words=10&cents=1")
 		n.Want("POST /v1/settle/"+id+"?words=20&cent=1", "^400 .*cent: unknown parameter")
 		n.Want("POST /v1/settle/"+id+"?words=20&cents=1", "^200 ")
 		n.Want("GET /v1/buckets/a/acme", `"used":30,`)
