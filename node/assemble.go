@@ -88,7 +88,6 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
-	private.Of(n.Limiter).Compatibility().Set(cfg.CompatibilityLevel)
 	private.Of(n.Limiter).SetProxies(cfg.TrustedProxies)
 	private.Of(n.Limiter).Store().SetBudget(n.memory)
 	private.Of(n.Limiter).Store().SetReserved(private.IsReserved(n.Reservations))

@@ -14,7 +14,7 @@ func (n *Node) newServer() *server.Server {
 	return server.New(server.Config{
 		Settings: &n.cfg, Log: n.log, API: n.apiConfig(), Metrics: n.counts, Memory: n.memory,
 		Ready: n.Ready, GossipAddr: n.gossipAddr, Stopping: n.start.Stop, Rejections: private.Of(n.Limiter).Rejections(),
-		Applier: n.newApplier(), Mistakes: n.mistakes, EditWarnings: n.history.TakeWarnings, StrictObstacle: n.firstStrictObstacle,
+		Applier: n.newApplier(), EditWarnings: n.history.TakeWarnings, StrictObstacle: n.firstStrictObstacle,
 	})
 }
 
@@ -40,7 +40,7 @@ func (n *Node) newJudge() *reload.Judge {
 func (n *Node) newApplier() reload.Applier {
 	return reload.Applier{
 		Judge: n.judge, Gossip: n.gossip, Webhooks: n.webhooks, Tokens: n.tokens, Denials: n.denials, SetRatingsLimit: n.SetRatingsLimit,
-		Level: private.Of(n.Limiter).Compatibility(), Voters: n.cfg.Voters, SetVoters: n.membership.SetVoters, Isolated: n.isolated(),
+		Voters: n.cfg.Voters, SetVoters: n.membership.SetVoters, Isolated: n.isolated(),
 	}
 }
 

@@ -27,13 +27,8 @@ func newCounts(n *Node) *prometheus.Registry {
 		Help: "1 if the last reload of the config file succeeded, 0 if it failed and the previous limits remain active.",
 	})
 	n.reloaded.Set(1)
-	n.mistakes = prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "openclaw_config_mistakes",
-		Help: "Invalid or empty values in the config file, as of the start or the last successful reload.",
-	})
-	n.mistakes.Set(float64(len(n.cfg.Mistakes)))
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
+	counts.MustRegister(n.reloaded, n.dropped, build, statsCollector{n}, n.strict, n.waits, n.denials, n.tokens)
 	counts.MustRegister(n.life.metrics()...)
 	counts.MustRegister(n.storage.Metrics()...)
 	counts.MustRegister(n.webhooks.Metrics()...)

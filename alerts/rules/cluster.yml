@@ -259,19 +259,6 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreloadfailed
 
-      - alert: OpenClawConfigMistake
-        expr: |
-          (min_over_time(openclaw_config_mistakes[1m]) > 0)
-            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "The config file of {{ $labels.node }} has a mistake"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) runs with a config file that has invalid or empty values. It ignores them, or keeps its last working limits. Its log has the lines."
-          promised: 2m
-          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawconfigmistake
-
       # The node has the thresholds. "for" outlasts its memory of one burst.
       - alert: OpenClawCallersRejected
         expr: |

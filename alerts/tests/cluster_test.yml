@@ -254,10 +254,6 @@ tests:
       # n1's certificate cannot be used either, nor can old's.
       - {series: 'openclaw_tls_last_reload_successful{job="edge",instance="n1"}', values: '1x19 0x4 stale 0x94'}
       - {series: 'openclaw_tls_last_reload_successful{job="old",instance="n1"}', values: '1x19 0x100'}
-      # n1: has a mistake from 5m to 20m. n2: corrected within a minute. old: none.
-      - {series: 'openclaw_config_mistakes{job="edge",instance="n1"}', values: '0x19 1x4 stale 1x54 0x40'}
-      - {series: 'openclaw_config_mistakes{job="edge",instance="n2"}', values: '0x19 2x3 0x90'}
-      - {series: 'openclaw_config_mistakes{job="old",instance="n1"}', values: '0x120'}
       # n1: drifts from 5m on; n2 for the nine minutes of a rollout.
       - {series: 'openclaw_config_drift{job="edge",instance="n1",bucket="b"}', values: '0x19 1x4 stale 1x94'}
       - {series: 'openclaw_config_drift{job="edge",instance="n1",bucket="c"}', values: '0x23 stale 0x94'}
@@ -277,12 +273,6 @@ tests:
           - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
           - {labels: '{job="old",instance="n1",node="old-1",region="eu",severity="warning"}', value: 1}
       - {expr: *reload, eval_time: 20m, exp_samples: *bad}
-      - {expr: &mistake 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawConfigMistake",alertstate="firing"})', eval_time: 6m35s}
-      - expr: *mistake
-        eval_time: 7m20s
-        exp_samples: &mistaken [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]
-      - {expr: *mistake, eval_time: 20m, exp_samples: *mistaken}
-      - {expr: *mistake, eval_time: 21m}
       - {expr: &drift 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawConfigDrift",alertstate="firing"})', eval_time: 14m35s}
       - expr: *drift
         eval_time: 15m20s

@@ -50,7 +50,6 @@ tests:
       - {series: 'openclaw_gossip_frames_dropped_total{job="edge",instance="n1",reason="stale_writer"}', values: '0x40 9x40'}
       - {series: 'openclaw_replication_lag_seconds{job="edge",instance="n1",peer="edge-2"}', values: '0 0.1 0.05 0x80'}
       - {series: 'openclaw_config_last_reload_successful{job="edge",instance="n1"}', values: '1x80'}
-      - {series: 'openclaw_config_mistakes{job="edge",instance="n1"}', values: '0x80'}
       - {series: 'openclaw_tls_last_reload_successful{job="edge",instance="n1"}', values: '1x80'}
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '7776000x80'}
       - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n1"}', values: '7776000x80'}

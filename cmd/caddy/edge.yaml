@@ -1,4 +1,3 @@
-compatibility_level: 2
 version: 1
 limits:
   - {name: per-ip, key: ip, capacity: 3, refill_rate: 3/m}

@@ -284,7 +284,6 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 				}
 			}
 			c, warnings, err := config.Read(filepath.Join(dir, "edge.yaml"))
-			warnings = append(warnings, c.LevelWarnings()...)
 			if err != nil || len(warnings) > 0 {
 				t.Errorf("%s: %v %v", name, err, warnings)
 			}
@@ -298,28 +297,6 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	}
 	if found < 5 {
 		t.Errorf("only %d configs found", found)
-	}
-}
-
-// A config is complete if it has limits, and either names its file or has another section. Readers copy those, so they must reject mistakes.
-func TestCompleteConfigsInTheDocumentsHaveLevel2(t *testing.T) {
-	hasLimits, hasLevel := regexp.MustCompile(`(?m)^(  )?limits:`), regexp.MustCompile(`(?m)^(  )?compatibility_level: 2\b`)
-	fileName, section := regexp.MustCompile(`^# \S+\.yaml\n`), regexp.MustCompile(`(?m)^\w+:`)
-	found := 0
-	for name, text := range documents(t) {
-		for _, text := range blocks(text, "yaml") {
-			isComplete := hasLimits.MatchString(text) && (fileName.MatchString(text) || len(section.FindAllString(text, 2)) > 1)
-			if !isComplete {
-				continue
-			}
-			found++
-			if !hasLevel.MatchString(text) {
-				t.Errorf("%s: add compatibility_level: 2 to\n%s", name, text)
-			}
-		}
-	}
-	if found < 20 {
-		t.Errorf("only %d complete configs found", found)
 	}
 }
 

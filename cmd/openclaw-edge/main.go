@@ -81,21 +81,20 @@ openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946
 
 type checkCmd struct {
 	File    string `arg:"" or:"config" help:"Config file to validate (default: that of --config)."`
-	Strict  bool   `help:"Also fail if the file has an invalid or empty value that a node would ignore. Recommended before every deployment."`
+	Strict  bool   `help:"Has no effect: every invalid or empty value is an error."`
 	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about lower limits, skipped quotas, and changes that reset or orphan customer data."`
 	Peers   bool   `help:"Also connect to each address in gossip.join, and say whether it accepts the file's gossip keys. That does not change the exit code."`
 	outputFlag
 }
 
 func (*checkCmd) Help() string {
-	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code,
-except those about ignored values with --strict. With compatibility_level: 2, such values are always errors.
+	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
 The check fails whenever the start would, except for ports and the data directory, which a running node holds. So give it the node's flags
 and environment variables, and the files that the config refers to. Variables may be in the file "environment" beside the config.`
 }
 
 func (*checkCmd) Examples() string {
-	return `openclaw-edge check --strict edge.yaml
+	return `openclaw-edge check edge.yaml
 openclaw-edge check new.yaml --against edge.yaml
 
 # Print "file", "valid", "warnings", and either "error" or "config".
@@ -201,7 +200,7 @@ func start(args []string) int {
 }
 
 // check validates a config file and the node's flags in args as a starting node does. It compares the file with against, if that is given.
-func (r *checkReport) check(args []string, file, against string, strict bool) error {
+func (r *checkReport) check(args []string, file, against string) error {
 	f, err := flagsBeside(file, args)
 	if err != nil {
 		return err
@@ -210,7 +209,7 @@ func (r *checkReport) check(args []string, file, against string, strict bool) er
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		r.warn(os.Stderr, "warning: "+w)
 	}
-	for _, w := range append(warnings, c.LevelWarnings()...) {
+	for _, w := range warnings {
 		r.warn(os.Stderr, w)
 	}
 	if err == nil {
@@ -218,9 +217,6 @@ func (r *checkReport) check(args []string, file, against string, strict bool) er
 	}
 	if err != nil {
 		return err
-	}
-	if strict && len(c.Mistakes) > 0 {
-		return fmt.Errorf("%s: invalid with --strict: a node would ignore %s", file, ctl.Plural(len(c.Mistakes), "value"))
 	}
 	verdict := "valid"
 	if against != "" {

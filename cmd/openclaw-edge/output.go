@@ -52,7 +52,7 @@ type configSummary struct {
 
 func (c *checkCmd) run(args []string) error {
 	r := checkReport{File: c.File, Warnings: []string{}, asJSON: c.Output == "json"}
-	err := r.check(args, c.File, c.Against, c.Strict)
+	err := r.check(args, c.File, c.Against)
 	if err == nil && c.Peers {
 		err = r.checkPeers(c.File)
 	}

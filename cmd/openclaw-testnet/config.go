@@ -29,7 +29,7 @@ func loadConfig(path string) (*userConfig, error) {
 		return nil, err
 	}
 	tune := func(c *config.Config) { copyDecisionSettings(c, &file) }
-	return &userConfig{Limits: file.Limits, Tune: tune, Ignored: ignored(&file), Warnings: append(warnings, file.LevelWarnings()...)}, nil
+	return &userConfig{Limits: file.Limits, Tune: tune, Ignored: ignored(&file), Warnings: warnings}, nil
 }
 
 // copyDecisionSettings copies the settings that affect decisions and responses. It is an
@@ -44,10 +44,7 @@ func copyDecisionSettings(c, file *config.Config) {
 	c.RatingsLimit = file.RatingsLimit
 	c.TrustedProxies = slices.Concat(file.TrustedProxies, config.Default().TrustedProxies) // the user's proxy runs on this machine
 
-	c.CompatibilityLevel = file.CompatibilityLevel
-	if c.CompatibilityLevel >= 2 { // which requires the number of voters; Join lists every node
-		c.Voters = cmp.Or(c.Voters, len(c.Join))
-	}
+	c.Voters = cmp.Or(c.Voters, len(c.Join)) // Join lists every node
 	if j := file.JWT; j != nil {
 		c.JWT = &config.JWT{VerifiedByGateway: true, Issuers: j.Issuers, Audiences: j.Audiences, Header: j.Header, Cookie: j.Cookie}
 	}

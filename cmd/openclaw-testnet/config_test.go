@@ -101,7 +101,6 @@ func TestAConfigRunsWithoutContactingItsSystems(t *testing.T) {
 	addr, connections := countConnections(t)
 	t.Setenv("TEST_SECRET", "whsec_"+base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	c := pageCmd{Listen: "127.0.0.1:0", Nodes: 1, Config: saveConfig(t, fmt.Sprintf(`
-compatibility_level: 2
 version: 7
 limits: [{name: daily, key: {claim: sub}, capacity: 1, window: day, warn_at: 50%%}]
 plans: {pro: {daily: 5}}

@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // Config holds the dependencies of an Agreement. It must not change after the first use.
@@ -36,7 +35,7 @@ type Agreement struct {
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
 	standIn  atomic.Pointer[standIn]               // nil: there is no trial
-	awaited  atomic.Bool                           // a peer has enforced older limits than this node; see reviewWithoutMajority
+	awaited  atomic.Bool                           // a peer has enforced older limits than this node; see reviewTrial
 	ahead    atomic.Pointer[crdt.Edition]          // see askForLimits
 	assigned atomic.Pointer[func() map[string]int] // see CaughtUp; nil until then
 
@@ -67,13 +66,13 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 
 // File is the limits of a config file.
 type File struct {
-	Limits   []crdt.Definition
-	Version  uint64
-	Mistakes []mistake.Mistake
+	Name        string // for messages
+	Limits      []crdt.Definition
+	Version     uint64
+	GuardsPlans bool // it is rejected if it removes a plan that has customers
 }
 
-// Reload is like Replace, but fails if a mistake in the file would replace an active value, even
-// with force.
+// Reload is like Replace, but also applies File.GuardsPlans, even with force.
 func (a *Agreement) Reload(f File, force bool) error {
 	a.awaitVersions(f.Limits)
 	a.mu.Lock()
@@ -91,7 +90,7 @@ func (a *Agreement) Reload(f File, force bool) error {
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	if err := mistake.Check(f.Mistakes, a.withCustomers(a.Newest()), file); err != nil {
+	if err := a.CheckPlans(f, true); err != nil {
 		return err
 	}
 	a.file = file
@@ -101,7 +100,7 @@ func (a *Agreement) Reload(f File, force bool) error {
 	switch held := newest.Version(); {
 	case force || len(a.View().Members) <= 1:
 	case f.Version <= held && file.Same(current):
-		a.reloadedInTrial(current, f.Mistakes)
+		a.reloadedInTrial(current)
 		return nil
 	case f.Version <= held:
 		return &api.Refusal{Status: http.StatusConflict,
@@ -113,27 +112,9 @@ func (a *Agreement) Reload(f File, force bool) error {
 			return err
 		}
 	}
-	a.reloadedInTrial(file, f.Mistakes)
+	a.reloadedInTrial(file)
 	a.stopWithholding()
 	return nil
-}
-
-// CheckMistakes returns the error with which Reload would reject a file for its mistakes.
-func (a *Agreement) CheckMistakes(f File) error {
-	file, err := crdt.NewSet(0, f.Version, f.Limits)
-	if err != nil {
-		return err
-	}
-	return mistake.Check(f.Mistakes, a.withCustomers(a.Newest()), file)
-}
-
-// withCustomers combines working limits with what the node knows about the customers of their plans.
-func (a *Agreement) withCustomers(set *crdt.Set) mistake.Working {
-	working := mistake.Working{Set: set}
-	if assigned := a.assigned.Load(); assigned != nil {
-		working.Assigned = *assigned
-	}
-	return working
 }
 
 func (a *Agreement) apply(set *crdt.Set) error {
@@ -169,7 +150,6 @@ func (a *Agreement) Follow(set *crdt.Set) {
 	}
 	a.heardInTrial(set)
 	a.heard(set)
-	a.reviewTrial(0)
 }
 
 // adopt applies a peer's set. Caller holds mu.

@@ -1,39 +1,38 @@
 package agreement
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
-// quietReviews is how many reviews, which happen once per reviewEvery, a node with a file on trial
-// waits for reachable peers to send their limits. The wait must end, because a new peer whose own
-// file is on trial sends no limits.
+// quietReviews is how many reviews, which happen once per reviewEvery, a node without a majority
+// keeps its file on trial from a peer that lacks it.
 const quietReviews = 3
 
-// trial is the state of a node that has started with mistakes in its config file, that is, with
-// invalid values that the parser ignores. Such a file must not replace working limits. A reload
+// trial is the state of a node that has started with a config file that may remove a plan with
+// customers, or reuse the cluster's version. Such a file must not replace working limits. A reload
 // compares the file with the active limits, but a starting node has to find those first. Until it
-// has, the file is on trial, and the node does not send it to any peer. At compatibility level 2,
-// the mistake may be a removed plan.
+// has, the file is on trial, and the node does not send it to any peer.
 type trial struct {
 	file     *crdt.Set
-	mistakes []mistake.Mistake
+	name     string // of the file, for messages
+	isMember bool   // the node's settings say that it belongs to a cluster
 
-	working    *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
-	isRejected bool      // a mistake in the file would replace a value in t.working, so that set is applied instead
-	usesStores bool      // the disk has no saved limits, so those in the stores are used
-	stored     *crdt.Set // the newest limits in the stores; nil: none
-	heardPeer  bool      // a peer has sent its limits
-	reviews    int       // number of reviews since the node was synced and had heard from a peer
+	working     *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
+	reason      error     // why the file is rejected, so that working is applied instead; nil: it is not
+	usesStores  bool      // the disk has no saved limits, so those in the stores are used
+	stored      *crdt.Set // the newest limits in the stores; nil: none
+	heardPeer   bool      // a peer has sent its limits
+	hasMajority bool      // Verdict was told that the node has the customers of a majority
+	reviews     int       // number of reviews since the node was synced and a peer lacked the file
+}
 
-	awaitsCustomers bool // the file is rejected only because the node does not know yet which plans have customers
-	caughtUpAlone   bool // the node caught up without a peer, so peers may know of more customers
-
-	needsMajority bool  // Verdict ends the trial and its caller reports a rejection, as at compatibility level 2
-	hasMajority   bool  // Verdict was told that the node has the customers of a majority
-	reason        error // why the file is rejected; nil unless isRejected
+func (t *trial) reusesVersion(working *crdt.Set) bool {
+	return working.Edition.Number == t.file.Edition.Number && !t.file.Same(working)
 }
 
 // standIn holds the set that peers are sent instead of a file on trial.
@@ -41,24 +40,38 @@ type standIn struct {
 	set *crdt.Set // nil if peers are sent no set
 }
 
-// Start puts the config file on trial (see the type trial) if it has mistakes. It must be called
-// before gossip runs. The parameter saved holds the limits that were active when the node last
-// stopped, and the parameter before holds the limits that those had replaced. Either may be nil.
-func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
-	if len(mistakes) == 0 {
-		return
-	}
+// Start puts the config file on trial (see the type trial) if it may replace working limits, and
+// reports whether it has. It must be called before gossip runs. The parameter saved holds the limits
+// that were active when the node last stopped, or nil.
+func (a *Agreement) Start(name string, isMember bool, saved *crdt.Set) (isPending bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.trial = &trial{file: a.file, mistakes: mistakes, usesStores: saved == nil, needsMajority: mistake.NeedsMajority(mistakes)}
+	if isBuiltIn(a.file) {
+		name = "the built-in config, which applies without --config"
+	}
+	t := &trial{file: a.file, name: name, isMember: isMember, usesStores: saved == nil}
+	// A newer file may lack a plan that was added while this node was down.
+	if saved != nil && !t.file.Newer(saved) && !t.reusesVersion(saved) && a.objections(t, saved) == nil {
+		return false
+	}
+	a.trial = t
 	a.updateStandIn()
-	if saved == nil {
-		return
+	if saved != nil {
+		a.compareFile(saved)
 	}
-	if before == nil && saved.Same(a.file) && !a.trial.needsMajority {
-		return // The node has only ever had this file, so comparing it with the saved limits proves nothing. Wait for a peer's limits.
+	return true
+}
+
+// objections returns why the file of a trial must not replace the working limits, or nil. Under the
+// same version, it would win or lose by its hash.
+func (a *Agreement) objections(t *trial, working *crdt.Set) error {
+	err := a.checkRemoved(t.name, removedPlans(working.Limits, t.file.Limits), t.hasMajority)
+	// A single node applies any version. A seed may learn only from its peers that it is none.
+	if t.reusesVersion(working) && (t.isMember || len(a.View().Members) > 1) {
+		version := t.file.Edition.Version()
+		err = errors.Join(err, fmt.Errorf("%s: the cluster has different limits under the same version (%d); set version: %d", t.name, version, version+1))
 	}
-	a.compareFile(saved)
+	return err
 }
 
 // Loading is called with each stored batch of buckets before a starting node loads it. If the disk
@@ -77,26 +90,6 @@ func (a *Agreement) Loading(batch []byte) {
 	if t.stored == nil || reader.Set.Newer(t.stored) {
 		t.stored = reader.Set
 		a.compareFile(reader.Set)
-	}
-}
-
-// CaughtUp is called once, when a starting node has loaded its customers, and before it is ready.
-// The function assigned returns the number of customers of each plan. Until this call, every plan
-// is assumed to have some.
-func (a *Agreement) CaughtUp(assigned func() map[string]int) {
-	a.assigned.Store(&assigned)
-	if a.standIn.Load() == nil {
-		return // there is no trial, so do not wait for mu
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	t := a.trial
-	if t == nil || t.needsMajority {
-		return
-	}
-	t.caughtUpAlone = !t.heardPeer
-	if t.awaitsCustomers {
-		a.compareFile(t.working)
 	}
 }
 
@@ -148,9 +141,9 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 		return
 	}
 	t.heardPeer = true
-	mayReuseVersion := t.needsMajority && set.Edition.Number == t.file.Edition.Number
+	mayReuseVersion := set.Edition.Number == t.file.Edition.Number
 	switch {
-	case set.Newer(t.file) && !mayReuseVersion: // the peer's newer limits replace the file's, so its mistakes no longer matter
+	case set.Newer(t.file) && !mayReuseVersion: // the peer's newer limits replace the file's, so it no longer matters
 		a.endTrial()
 	case t.working == nil || set.Newer(t.working):
 		a.compareFile(set)
@@ -158,32 +151,22 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 }
 
 // compareFile compares the config file on trial with working, the last limits that are known to
-// work. If a mistake in the file would replace one of their values, it applies those limits.
-// Otherwise the file's limits apply. Caller holds mu.
+// work. It applies those if the file must not replace them, and otherwise the file's. Caller holds mu.
 func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
-	wasRejected := t.isRejected
-	known := a.withCustomers(working)
-	if t.needsMajority && !t.hasMajority {
-		known.Assigned = nil
+	wasRejected := t.reason != nil
+	t.working, t.reason = working, nil
+	if !isBuiltIn(working) {
+		t.reason = a.objections(t, working)
 	}
-	reason := mistake.Check(t.mistakes, known, t.file)
-	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working)
-	unassigned := mistake.Working{Set: working, Assigned: func() map[string]int { return nil }}
-	t.awaitsCustomers = t.isRejected && known.Assigned == nil && mistake.Check(t.mistakes, unassigned, t.file) == nil
-	if !t.isRejected && working.Newer(t.file) {
+	if t.reason == nil && working.Newer(t.file) {
 		t.working = nil // The node may have been restarted with an older file on purpose, so do not send the newer saved limits to peers.
 	}
 	a.updateStandIn()
 
 	var err error
-	t.reason = nil
 	switch {
-	case t.isRejected:
-		t.reason = reason
-		if !t.awaitsCustomers && !t.needsMajority {
-			a.Log.Error("config: the limits in the file are rejected; keeping the last working limits", "version", working.Edition.Version(), "err", reason)
-		}
+	case t.reason != nil:
 		a.stopWithholding()
 		err = a.apply(working)
 	case wasRejected:
@@ -204,78 +187,33 @@ func isBuiltIn(set *crdt.Set) bool {
 }
 
 // reloadedInTrial handles an accepted reload while the config file is on trial (see the type
-// trial). If the new file has mistakes and was compared only with the file on trial, or if that
-// still awaits its Verdict, the trial continues with the new file. Otherwise the trial ends. Caller
-// holds mu.
-func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
-	t := a.trial
-	if t == nil {
-		return
-	}
-	switch {
-	case !t.isRejected && t.needsMajority:
+// trial). If that file was rejected, the new one has been compared with the working limits, and the
+// trial ends. Otherwise it continues with the new file. Caller holds mu.
+func (a *Agreement) reloadedInTrial(file *crdt.Set) {
+	switch t := a.trial; {
+	case t == nil:
+	case t.reason == nil:
 		t.file = file
-	case t.isRejected || len(mistakes) == 0:
-		a.endTrial()
 	default:
-		t.file, t.mistakes = file, mistakes
-	}
-}
-
-// reviewTrial ends the trial of the config file (see the type trial) once the peers have had time
-// to send their limits. elapsed is the number of reviewEvery intervals since the last call. A node
-// without peers stays in its trial, because its cluster may still find it. Caller holds mu.
-func (a *Agreement) reviewTrial(elapsed int) {
-	t := a.trial
-	if t == nil || t.awaitsCustomers || a.upgrade.withheld.Load() {
-		return
-	}
-	if t.needsMajority {
-		a.reviewWithoutMajority(elapsed)
-		return
-	}
-	v := a.View()
-	heard, silent := a.countPeers(v)
-	if v.Phase != gossip.Synced || heard == 0 {
-		return
-	}
-	t.reviews += elapsed
-	if !t.isRejected && t.working != nil && mistake.Check(t.mistakes, a.withCustomers(t.working), t.file) != nil {
-		a.compareFile(t.working) // a peer has sent a customer of a plan that the file removes
-	}
-	hasAnswer := t.heardPeer && !t.caughtUpAlone || t.reviews > quietReviews
-	if hasAnswer && silent == 0 || t.reviews > maxReviews {
 		a.endTrial()
 	}
 }
 
-// reviewWithoutMajority ends a trial that has had no Verdict, if the file removes no known plan and
-// a peer lacks it. That lets an operator change the limits during an outage. If no peer lacks the
-// file, waiting for a majority costs nothing. Caller holds mu.
-func (a *Agreement) reviewWithoutMajority(elapsed int) {
+// reviewTrial ends a trial that has had no Verdict, if the file removes no known plan and a peer
+// lacks it. That lets an operator change the limits during an outage. If no peer lacks the file,
+// waiting for a majority costs nothing. It is called once per reviewEvery. Caller holds mu.
+func (a *Agreement) reviewTrial() {
 	t := a.trial
-	if t.isRejected || !a.awaited.Load() || a.View().Phase != gossip.Synced {
+	if t == nil || t.reason != nil || a.upgrade.withheld.Load() {
 		return
 	}
-	t.reviews += elapsed
+	if !a.awaited.Load() || a.View().Phase != gossip.Synced {
+		return
+	}
+	t.reviews++
 	if t.reviews > quietReviews {
 		a.endTrial()
 	}
-}
-
-// countPeers returns how many other members this node has heard from since it started, with their
-// versions, and how many it has not.
-func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
-	for _, m := range v.Members {
-		switch {
-		case m.Node == v.Self:
-		case m.HeardAt.IsZero(), a.isUnknown(m):
-			silent++
-		default:
-			heard++
-		}
-	}
-	return heard, silent
 }
 
 // updateStandIn makes ForPeer return the last working limits, if there are any, instead of the

@@ -8,11 +8,10 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
-func TestBarePlansWaitForCustomersThatArriveAfterAPeersLimits(t *testing.T) {
-	parse := func(version uint64, plans string) (*crdt.Set, []mistake.Mistake) {
+func TestARemovedPlanWaitsForCustomersThatArriveAfterAPeersLimits(t *testing.T) {
+	parse := func(version uint64, plans string) *crdt.Set {
 		c, _, err := config.Parse("edge.yaml", []byte("limits: [{name: a, window: day, capacity: 9}]\nplans: "+plans))
 		if err != nil {
 			t.Fatal(err)
@@ -21,10 +20,10 @@ func TestBarePlansWaitForCustomersThatArriveAfterAPeersLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return set, c.Mistakes
+		return set
 	}
-	working, _ := parse(1, "{pro: {a: 20}}")
-	file, mistakes := parse(2, "")
+	working := parse(1, "{pro: {a: 20}}")
+	file := parse(2, "{}")
 	inForce := file
 	view := &gossip.View{Self: "a", Phase: gossip.Synced, Members: []gossip.Member{{Node: "b", Version: gossip.Version, HeardAt: time.Now()}}}
 	a := New(Config{
@@ -35,14 +34,13 @@ func TestBarePlansWaitForCustomersThatArriveAfterAPeersLimits(t *testing.T) {
 	}, file)
 	customers := map[string]int{}
 
-	a.Start(mistakes, working, nil)
+	a.Start("edge.yaml", true, working)
 	a.CaughtUp(func() map[string]int { return customers })
-	if inForce != file {
-		t.Error("the file is not applied although its plans have no customers")
-	}
 	a.Follow(working)
 	customers["pro"] = 1
-	a.reviewMembers()
+	if _, err := a.Verdict(true); err == nil {
+		t.Error("the verdict accepts the file")
+	}
 	if inForce != working || a.ForPeer(gossip.Version) != working {
 		t.Error("the file has removed a plan that has a customer")
 	}

@@ -177,7 +177,7 @@ func (a *Agreement) reviewMembers() {
 		older, _ := a.unfit(a.View(), a.versionInUse())
 		a.report(older, "older nodes cannot read the cluster's limits, so they enforce their own and do not share usage; upgrade them")
 	}
-	a.reviewTrial(1)
+	a.reviewTrial()
 }
 
 // decideOnFile publishes the withheld file if all members support it, applies the cluster's limits

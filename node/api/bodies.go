@@ -216,7 +216,7 @@ type Limits struct {
 	Groups map[string][]string `json:"groups,omitempty"` // and the limits of each
 	Plans  []Plan              `json:"plans,omitempty"`
 
-	CompatibilityLevel int `json:"compatibility_level,omitempty"` // of the node that responds; 0 means 1
+	CompatibilityLevel int `json:"compatibility_level,omitempty"` // always 2; without it, the previous release's command drops merge from a restore
 }
 
 // Limit is a limit in force.

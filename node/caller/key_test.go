@@ -43,7 +43,7 @@ func TestKeysAndProxiesOfTheFileAreUnderstood(t *testing.T) {
 		"[{ip: true}]":                                                 "ip",
 	} {
 		c, _, err := config.Parse("edge.yaml", []byte(`
-trusted_proxies: [10.1.2.3/8, 192.0.2.1, "::ffff:198.51.100.0/120", "2001:db8::1"]
+trusted_proxies: [10.0.0.0/8, 192.0.2.1, "::ffff:198.51.100.0/120", "2001:db8::1"]
 limits: [{name: a, capacity: 1, refill_rate: 1, key: `+written+`}]`))
 		if err != nil {
 			t.Fatal(err)

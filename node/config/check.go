@@ -12,7 +12,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
@@ -28,8 +27,7 @@ func IsHeaderName(text string) bool { return headerName.MatchString(text) }
 // definitions by it.
 func (r *reader) keySpec(l *limitSchema, path string) string {
 	if pos, isEmpty := r.empty[path]; isEmpty {
-		p := pos.problem("%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
-		r.ignore(mistake.Key{Limit: l.Name.value}, p, "")
+		r.fail(pos, "%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
 	}
 	var parts []string
 	for i := range l.Key {

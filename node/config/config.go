@@ -6,8 +6,7 @@
 //	setting.go        the struct tags of schema.go
 //	jsonschema.go     the JSON Schema that is derived from them
 //	yaml.go           how a file is read
-//	lenient.go        settings whose mistakes are warnings
-//	compatibility.go  what compatibility level 2 rejects
+//	deferred.go       settings that are decoded after the rest
 //	fieldhint.go      what an unknown field probably stands for
 //	datawarnings.go   which changes of the limits affect customer data
 //	file.go           the file as a whole. Each section has a file of its own
@@ -31,7 +30,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // Config is everything that flags, environment and file say about a node. Start from
@@ -61,15 +59,7 @@ type Config struct {
 	Limits        []crdt.Definition
 	LimitsVersion uint64 // 0 with the built-in limits: any file in the cluster wins over them
 
-	// CompatibilityLevel selects which mistakes the node rejects. It never changes a result. 0 means 1, which accepts all that any release did.
-	CompatibilityLevel int
-	levelWarnings      []string
-
 	networkFiles []networkFile // see NetworkFiles
-
-	// Mistakes has an item for each value of the file that Limits lacks because it is invalid or empty. Copy it together with Limits: a node
-	// keeps its last working limits if a mistake would replace one of their values.
-	Mistakes []mistake.Mistake
 
 	GossipKeys       [][]byte          // first one encrypts, all decrypt; none: plain text
 	GossipEncryption gossip.Encryption // with keys: whether plain text still passes; "": it does not

@@ -108,7 +108,6 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 	want.Join, want.GossipKeys = []string{"edge-2.example:7946"}, [][]byte{
 		[]byte("0123456789abcdef"), []byte("secret number 2!"), []byte("secret number 3!"), []byte("secret number 4!")}
 	want.GossipEncryption = gossip.Send
-	want.levelWarnings = c.levelWarnings // it has no gossip.voters
 	want.AdminTokenEnv, want.APITokenEnv, want.APIRequireToken = "OPENCLAW_ADMIN_TOKEN", "OPENCLAW_API_TOKEN", true
 	want.TLS = TLS{Cert: "a", Key: "b", ClientCA: "c", where: map[string]string{
 		"a": "edge.yaml:31:13: tls.cert", "b": "edge.yaml:31:21: tls.key", "c": "edge.yaml:31:35: tls.client_ca"}}

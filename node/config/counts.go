@@ -13,7 +13,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // This file reads the limit settings counts, in_flight, sized_by, exempt and warn_at.
@@ -23,20 +22,9 @@ var amountName = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
 // maxAmountName is the longest name of an amount that nodes of all releases can receive.
 const maxAmountName = 57
 
-// Values of crdt.Settings.UnknownWords that no release implements. Every node answers 501 for such
-// a limit.
-const (
-	unsupportedCounts   = "counts"
-	unsupportedInFlight = "in_flight=invalid"
-)
-
-func answers501(d *crdt.Definition) string {
-	return "Until this is fixed, every request to limit " + d.Name + " returns 501"
-}
-
 // inFlight reads whether the limit is a concurrency limit. It returns false if in_flight is invalid
 // or false, and the limit has no refill_rate or window either.
-func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usable bool) {
+func (r *reader) inFlight(l *limitSchema, path string) (usable bool) {
 	path += ".in_flight"
 	if !l.InFlight.isSet() || l.RefillRate.set || l.Window.set {
 		l.inFlight = l.InFlight.decode(r, path).value
@@ -46,13 +34,12 @@ func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usab
 		l.inFlight = true
 		return true
 	}
-	return r.tolerate(mistake.Measure{Limit: d.Name}, answers501(d), func() {
-		on := l.InFlight.decode(r, path)
-		l.inFlight = on.good && on.value
-		if on.good && !on.value {
-			r.fail(on.pos, "%s: false, but the limit has no refill_rate or window either; use `in_flight: true`, `refill_rate: 10` or `window: day`", path)
-		}
-	})
+	on := l.InFlight.decode(r, path)
+	l.inFlight = on.good && on.value
+	if on.good && !on.value {
+		r.fail(on.pos, "%s: false, but the limit has no refill_rate or window either; use `in_flight: true`, `refill_rate: 10` or `window: day`", path)
+	}
+	return l.inFlight
 }
 
 // measure reads what the limit counts, if that is not requests.
@@ -62,18 +49,13 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 		return
 	}
 	path += ".counts"
-	in := mistake.Measure{Limit: d.Name}
 	switch l.Counts.node.(type) {
 	case *ast.NullNode:
-		r.ignore(in, l.Counts.pos().problem("%s: empty, so it is ignored; name a unit, such as `counts: tokens`, or remove it", path), "")
+		r.fail(l.Counts.pos(), "%s: empty; name a unit, such as `counts: tokens`, or remove it", path)
 	case *ast.MappingNode, *ast.MappingValueNode:
-		d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
-		p := l.Counts.pos().problem("%s: weighted units are not supported; name one unit, such as `counts: tokens`, and let callers send the weighted sum", path)
-		r.ignore(in, p, answers501(d))
+		r.fail(l.Counts.pos(), "%s: weighted units are not supported; name one unit, such as `counts: tokens`, and let callers send the weighted sum", path)
 	default:
-		if d.UnknownWords != unsupportedInFlight && !r.tolerate(in, answers501(d), func() { r.amount(l, d, path) }) {
-			d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
-		}
+		r.amount(l, d, path)
 	}
 }
 
@@ -86,8 +68,7 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	case l.inFlight:
 		r.fail(c.pos, "%s: does not apply to a concurrency limit; remove it", path)
 	case c.value == "cost":
-		p := c.pos.problem("%s: cost has no effect, because a limit consumes the cost of a request by default; name a separate unit, such as `counts: usd_micros`, or remove it", path)
-		r.ignore(mistake.Measure{Limit: d.Name}, p, "")
+		r.fail(c.pos, "%s: cost has no effect, because a limit consumes the cost of a request by default; name a separate unit, such as `counts: usd_micros`, or remove it", path)
 	case !amountName.MatchString(c.value) || len(c.value) > maxAmountName:
 		r.fail(c.pos, "%s: invalid unit name %q; use 1 to %d letters, digits, '.', '_' or '-', starting with a letter, such as `tokens`", path, c.text, maxAmountName)
 	case key || isParameterName(c.value):

@@ -113,9 +113,9 @@ func TestSlipsInABanAreOnlyWarnings(t *testing.T) {
 		{"trusted_proxies: [10.0.0.0/8]" + ban + "key: {header: X-User}, count_when: {status: 404}}]", ""},
 		{"trusted_proxies: [10.0.0.0/8]" + ban + "key: ip}]", ""},
 	} {
-		c, warnings, err := Parse("edge.yaml", []byte("compatibility_level: 2\n"+test.text))
-		if err != nil || len(c.Mistakes) > 0 {
-			t.Errorf("%s\nis rejected: %v %v", test.text, err, c.Mistakes)
+		_, warnings, err := Parse("edge.yaml", []byte(test.text))
+		if err != nil {
+			t.Errorf("%s\nis rejected: %v", test.text, err)
 		}
 		got := strings.Join(warnings, "\n")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {

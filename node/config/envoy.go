@@ -98,7 +98,6 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 				r.fail(in.position, "%s: the domain must have 1 to %d bytes; use the domain of Envoy's rate limit filter", path, maxEnvoyText)
 			}
 			r.envoyAction(in, path, names)
-			keepWhiteSpace(in, c.Envoy[domain])
 			rule := EnvoyRule{Match: r.envoyMatch(in, path), Limit: in.Limit.value, Charge: in.Charge.value, Prefix: in.Prefix.value,
 				Unlimited: in.Unlimited.value, Replaces: r.envoyReplaces(in, path, applied), ReportShadow: in.ReportShadow.value, Headers: r.envoyHeaders(in, path)}
 			if rule.Charge && slices.Contains(groupsOf(c.Limits), rule.Limit) { // the same hits would be tokens for one limit and requests for another
@@ -158,23 +157,6 @@ func (r *reader) envoyOverrides(in *envoySchema, c *Config) {
 	}
 	for _, entry := range in.Domains {
 		c.Envoy[entry.Name.value] = slices.Insert(c.Envoy[entry.Name.value], 0, EnvoyRule{Limit: name.value, Override: true})
-	}
-}
-
-// keepWhiteSpace restores the white space around keys and values where trimming it makes the rule invalid: an entry would be empty, or an
-// earlier rule would shadow this one. The first release never trimmed it, and its configs must still start.
-func keepWhiteSpace(in *envoyRuleSchema, earlier []EnvoyRule) {
-	entries, trimmed := in.Match, EnvoyRule{Prefix: in.Prefix.value}
-	for i := range entries {
-		trimmed.Match = append(trimmed.Match, entries[i].entry())
-	}
-	shadowed := slices.ContainsFunc(earlier, func(rule EnvoyRule) bool { return rule.Covers(&trimmed) })
-	for i := range entries {
-		for _, a := range []*at[string]{&entries[i].Key, &entries[i].Value} {
-			if shadowed || a.value == "" {
-				a.value = a.text
-			}
-		}
 	}
 }
 

@@ -8,14 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
-	"regexp"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf16"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 const maxFile = 1 << 20 // a thousand limits have some 200 kB
@@ -32,14 +29,11 @@ func Read(path string) (c Config, warnings []string, err error) {
 	if err != nil {
 		return c, nil, fmt.Errorf("config: %w", err)
 	}
-	if c, warnings, err = Parse(path, text); err != nil {
+	c, warnings, err = Parse(path, text)
+	if err := errors.Join(err, c.TLS.check(time.Now())); err != nil {
 		return c, warnings, err
 	}
-	damaged, err := c.TLS.checkAtStart(time.Now())
-	if err != nil {
-		return c, warnings, err
-	}
-	return c, slices.Concat(warnings, damaged, c.TLS.expiryWarnings(time.Now())), nil
+	return c, append(warnings, c.TLS.expiryWarnings(time.Now())...), nil
 }
 
 // ReadLimits returns the limits and plans of a config file. It ignores the other sections, so the keys and certificates that they name need not exist.
@@ -73,21 +67,21 @@ func ReadPolicy(path string) (c Config, warnings []string, err error) {
 	if len(r.problems) > 0 && reflect.ValueOf(f).IsZero() {
 		return c, nil, r.err() // no YAML at all
 	}
-	r.level = int(f.Level.or(0))
 	c.LimitsVersion = f.Version.or(0)
 	r.policy(&f, &c)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
 	return c, r.warnings, r.err()
 }
 
-// policy reads the address lists, the trusted proxies, the limits and their groups.
+// policy reads the level, the address lists, the trusted proxies, the limits and their groups.
 func (r *reader) policy(f *fileSchema, c *Config) {
+	r.checkLevel(&f.Level)
 	r.networks(f.Networks)
 	c.networkFiles = r.networkFiles
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
-	r.ignoreIfEmpty("groups", mistake.NoGroups{})
+	r.failIfEmpty("groups")
 	r.groups(f.Groups, c.Limits)
 	r.checkBans(f.Limits, c.Limits)
 	r.adviseOnBans(f, c)
@@ -169,15 +163,13 @@ func (r *reader) parse(text []byte) (Config, []string, error) {
 	if len(r.problems) > 0 && reflect.ValueOf(f).IsZero() {
 		return c, nil, r.err() // no YAML at all
 	}
-	c.CompatibilityLevel = int(f.Level.or(0))
-	r.level = c.CompatibilityLevel
 	c.LimitsVersion = f.Version.or(0)
 	if len(f.Gossip.Join) > 0 && !f.Version.set {
 		r.fail(f.Gossip.Join[0].pos, "gossip.join: requires version, which tells nodes whose limits are newest; add `version: 1` at the top level, and increase it with every change")
 	}
 	c.Cluster = r.label(f.Cluster, c.Cluster, "cluster")
-	c.Node = r.overridableLabel(f.Node, c.Node, "node")
-	c.Region = r.overridableLabel(f.Region, c.Region, "region")
+	c.Node = r.label(f.Node, c.Node, "node")
+	c.Region = r.label(f.Region, c.Region, "region")
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
 	c.UnixReset = f.LegacyReset.or("") == "unix"
@@ -199,8 +191,6 @@ func (r *reader) parse(text []byte) (Config, []string, error) {
 	r.envoy(&f, &c)
 	c.Webhook = r.webhook(f.Webhook)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
-	c.Mistakes = r.mistakes
-	c.levelWarnings = r.levelWarnings
 	r.exposed(&f)
 	if len(r.problems) == 0 { // the bounds of the whole set, which a node checks when it starts
 		if _, err := crdt.NewSet(0, c.LimitsVersion, c.Limits); err != nil {
@@ -217,14 +207,17 @@ func (r *reader) label(a at[string], otherwise, path string) string {
 	return a.or(otherwise)
 }
 
-// longLabel is a name that is too long for gossip, but that the first release accepted in the file.
-var longLabel = regexp.MustCompile(`^[A-Za-z0-9_.-]{65,128}$`)
-
-// overridableLabel reads a label that a flag may replace. Config.Check rejects one that is too long and was not replaced.
-func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
-	if a.good && longLabel.MatchString(a.value) {
-		r.warn(a.pos, "%s: the name is too long; %s. The node starts only if --%s overrides it", path, labelHelp, path)
-		return a.value
+// checkLevel accepts only compatibility_level: 2. The setting has no effect, but the previous release
+// needs it after a rollback.
+func (r *reader) checkLevel(setting *lenient[at[uint64]]) {
+	if !setting.isSet() {
+		return
 	}
-	return r.label(a, otherwise, path)
+	level := at[uint64]{tag: `range:"1..2"`}
+	switch err := level.read(setting.node); {
+	case err != nil:
+		r.fail(level.pos, "compatibility_level: invalid value; use `2`, or remove it")
+	case level.value == 1:
+		r.fail(level.pos, "compatibility_level: level 1 no longer exists; use `2`, and see docs/changelog.md for what is now rejected")
+	}
 }

@@ -57,9 +57,7 @@ func TestConfigsInTheRepositoryMatchTheSchema(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// Release tests use this unsupported setting on purpose. It gets a warning, and the
-			// schema rejects it.
-			configs[path] = strings.ReplaceAll(string(text), "{input: 1, output: 4}", "tokens")
+			configs[path] = string(text)
 		}
 	}
 	archive, err := txtar.ParseFile("testdata/config.txtar")

@@ -8,7 +8,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/request/jwks"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
 // JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and
@@ -61,10 +60,8 @@ func (r *reader) checkAudience(section *jwtSchema) {
 	case hasAudience && acceptsAny:
 		r.fail(section.AnyAudience.pos, "jwt.any_audience: contradicts audience; remove it")
 	case hasAudience || acceptsAny:
-	case section.usesDiscovery():
+	case section.usesDiscovery() || section.KeysURL.set:
 		r.fail(section.position, missing)
-	case section.KeysURL.set:
-		r.failByRule(compat.NoAudience, section.position, missing)
 	}
 }
 
@@ -87,20 +84,14 @@ func (r *reader) checkIssuers(section *jwtSchema) {
 	for _, issuer := range section.Issuer {
 		base, _, isDocument := strings.Cut(issuer.value, "/.well-known/")
 		text := strings.Replace(issuer.value, jwks.TenantID, "tenant", 1)
-		report := func(pos position, format string, args ...any) {
-			r.failByRule(compat.ImpossibleIssuer, pos, format, args...)
-		}
-		if section.usesDiscovery() {
-			report = r.fail
-		}
 		switch {
 		case !issuer.good || text == "" || !section.usesDiscovery() && notOneValue.MatchString(text): // reported by accepted
 		case isDocument:
-			report(issuer.pos, "jwt.issuer: is the URL of a document; use the value of iss in your tokens, such as %q", base)
+			r.fail(issuer.pos, "jwt.issuer: is the URL of a document; use the value of iss in your tokens, such as %q", base)
 		case strings.ContainsAny(text, "{}"):
-			report(issuer.pos, "jwt.issuer: has an unknown placeholder; use the value of iss in your tokens, with %s for any tenant of Microsoft Entra ID", jwks.TenantID)
+			r.fail(issuer.pos, "jwt.issuer: has an unknown placeholder; use the value of iss in your tokens, with %s for any tenant of Microsoft Entra ID", jwks.TenantID)
 		case sharedEndpoint.MatchString(text):
-			report(issuer.pos, "jwt.issuer: Microsoft Entra ID puts the user's tenant into iss; replace common, organizations or consumers with your tenant's ID, or with %s for any tenant", jwks.TenantID)
+			r.fail(issuer.pos, "jwt.issuer: Microsoft Entra ID puts the user's tenant into iss; replace common, organizations or consumers with your tenant's ID, or with %s for any tenant", jwks.TenantID)
 		case section.usesDiscovery() && (!jwks.IsSecureURL(text) || strings.ContainsAny(text, "?#@ ")):
 			r.fail(issuer.pos, "jwt.issuer: OpenID discovery needs an HTTPS URL without a query, such as `\"https://id.example/\"`; for any other issuer, add jwks_url, jwks_file or secret_env")
 		}

@@ -22,7 +22,7 @@ func TestMistakesWithClaimsAndNetworks(t *testing.T) {
 	byIP := limit("key: ip")
 	for text, want := range map[string]string{
 		section + limit("key: {claim: 'https://a.example/org, +', hash: true}, when: {claim: sub}"): "",
-		byIP + "jwt: {jwks_url: 'http://[::1]:1/keys', issuer: [a, b]}":                             "",
+		byIP + "jwt: {jwks_url: 'http://[::1]:1/keys', issuer: [a, b], any_audience: true}":         "",
 		network + limit("key: net, exempt: 10.0.0.0/24"):                                            "",
 		limit("key: {ip: true, ipv4_prefix: 32}"):                                                   "",
 
@@ -84,7 +84,7 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{one, "key: {claim: $.user.id}, when: {claim: $.user.id}", "Pointer /user/id for"},
 		{one, "key: ip, when: {claim: [/user.id, 'https://app.example/roles', kubernetes.io/namespace]}", ""},
 	} {
-		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]\ncompatibility_level: 2"
+		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]"
 		got := strings.Join(diagnostics(text), "\n")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") || strings.Contains(got, "\n") {
 			t.Errorf("%s\ngets %q, want %q", text, got, test.want)

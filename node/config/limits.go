@@ -83,8 +83,8 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 // have yet.
 func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 	ways := 0
-	if !r.inFlight(l, d, path) {
-		ways, d.UnknownWords = 1, unsupportedInFlight
+	if !r.inFlight(l, path) {
+		ways = 1 // it has been reported, so do not ask for a refill_rate too
 	}
 	for _, it := range []struct {
 		name string

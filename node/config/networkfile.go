@@ -134,8 +134,7 @@ func parseNetworkLine(line string) (netip.Prefix, error) {
 	case network.Bits() == 0:
 		return network, fmt.Errorf("%s covers every address; delete the line", line)
 	}
-	// This is an error at every compatibility level, because a download that is cut off turns a /24
-	// into a /2.
+	// A download that is cut off turns a /24 into a /2.
 	if written, err := netip.ParsePrefix(line); err == nil && written != written.Masked() {
 		return network, fmt.Errorf("%s has bits beyond its prefix, so it covers all of %s; correct the address or the length", line, network)
 	}

@@ -129,3 +129,12 @@ func (r *reader) conditionNetworks(n ast.Node, path string) []netip.Prefix {
 	}
 	return crdt.DisjointNetworks(r.mergeNamed(r.addresses(list, path), list, path))
 }
+
+// checkHostBits reports a network with bits beyond its prefix, which usually means that the length
+// has lost a digit.
+func (r *reader) checkHostBits(a at[string], path string) {
+	network, err := netip.ParsePrefix(a.value)
+	if err == nil && network != network.Masked() {
+		r.fail(a.pos, "%s: %s has bits beyond its prefix, so it covers all of %s; correct the address or the length", path, a.value, network.Masked())
+	}
+}

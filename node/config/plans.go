@@ -7,16 +7,15 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // plans reads the plans section, which replaces the capacities and rates of limits for some
 // customers. It returns each plan entry as an additional definition, which is replicated together
 // with the limits.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
-	r.ignoreIfEmpty("plans", mistake.NoPlans{})
-	names, full := namesOf(limits), false
-	for i, plan := range plans {
+	r.failIfEmpty("plans")
+	names := namesOf(limits)
+	for _, plan := range plans {
 		for _, numbers := range plan.Value {
 			if isDigitGroup(numbers.Name.value) && !slices.Contains(names, numbers.Name.value) {
 				r.fail(numbers.Name.pos, "plans.%s: a comma has split a number; write it without separators, as in 60000", plan.Name.value)
@@ -24,16 +23,11 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 			}
 			r.refer(numbers.Name, numbers.Name.pos, "plans."+plan.Name.value, names)
 		}
-		if full {
-			continue
+		before := len(limits) + len(defs)
+		defs = append(defs, r.plan(plan, limits)...)
+		if before <= crdt.MaxLimits && len(limits)+len(defs) > crdt.MaxLimits {
+			r.fail(plan.Name.pos, "plans.%s: too many limits and plan entries; keep at most %d in total, and give single customers overrides instead of plans", plan.Name.value, crdt.MaxLimits)
 		}
-		more := r.plan(plan, limits)
-		if full = len(more) > 0 && len(limits)+len(defs)+len(more) > crdt.MaxLimits; full {
-			p := plan.Name.pos.problem("plans.%s: too many limits and plan entries; the maximum is %d in total", plan.Name.value, crdt.MaxLimits)
-			r.ignore(mistake.Plans{Names: planNames(plans[i:])}, p, "This plan and all later plans are ignored")
-			continue
-		}
-		defs = append(defs, more...)
 	}
 	return defs
 }
@@ -41,25 +35,16 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 // isDigitGroup reports whether a name may be the rest of a number, as in {monthly: 60,000}.
 func isDigitGroup(name string) bool { return len(name) == 3 && strings.Trim(name, "0123456789") == "" }
 
-func planNames(plans mapping[planSchema]) (names []string) {
-	for _, plan := range plans {
-		names = append(names, plan.Name.value)
-	}
-	return names
-}
-
 // plan returns the definitions of one plan, or none if its name cannot be used.
 func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	name := plan.Name.value
 	empty := crdt.EmptyPlan(name)
 	if strings.TrimSpace(name) == "" || len(empty.Name) > crdt.MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		p := plan.Name.pos.problem("plans: invalid name %q; use 1 to %d bytes without control characters", name, crdt.MaxName-1)
-		r.ignore(mistake.PlanName{}, p, "This plan is ignored")
+		r.fail(plan.Name.pos, "plans: invalid name %q; use 1 to %d bytes without control characters", name, crdt.MaxName-1)
 		return nil
 	}
 	if plan.Value == nil {
-		p := plan.Name.pos.problem("plans.%s: empty; add its entries, or write `{}` for a plan with the default limits", name)
-		r.ignore(mistake.Plans{Names: []string{name}}, p, "")
+		r.fail(plan.Name.pos, "plans.%s: empty; add its entries, or write `{}` for a plan with the default limits", name)
 	}
 	for _, numbers := range plan.Value {
 		i := slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == numbers.Name.value })
@@ -67,26 +52,20 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 			continue // r.plans has reported the unknown limit
 		}
 		path := "plans." + name + "." + limits[i].Name
-		var d crdt.Definition
-		var n planNumbers
-		in := mistake.Entry{Plan: name, Limit: limits[i].Name}
-		usable := r.tolerate(in, "This entry is ignored", func() {
-			n = numbers.Value.decode(r, path)
-			if d = r.planned(&n, limits[i], path).ForPlan(name); len(d.Name) > crdt.MaxName {
-				r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d",
-					path, len(d.Name)-1, crdt.MaxName-1)
-			}
-		})
+		problems := len(r.problems)
+		n := numbers.Value.decode(r, path)
+		d := r.planned(&n, limits[i], path).ForPlan(name)
+		if len(d.Name) > crdt.MaxName {
+			r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d",
+				path, len(d.Name)-1, crdt.MaxName-1)
+		}
 		if limits[i].MaxRate != (crdt.Rate{}) {
 			r.fail(numbers.Value.pos(), "%s: a plan cannot override a limit with sized_by: caller; remove it", path)
 		}
-		if usable && !n.Capacity.set && !n.RefillRate.set {
-			p := numbers.Name.pos.problem("%s: empty; set a capacity or a refill rate, or remove it", path)
-			r.ignore(in, p, "The plan gets the default values of the limit")
+		if len(r.problems) == problems && !n.Capacity.set && !n.RefillRate.set {
+			r.fail(numbers.Name.pos, "%s: empty; set a capacity or a refill rate, or remove it", path)
 		}
-		if usable {
-			defs = append(defs, d)
-		}
+		defs = append(defs, d)
 	}
 	if len(defs) == 0 {
 		return []crdt.Definition{empty}

@@ -185,7 +185,6 @@ envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 		c := mustStart(t, strings.ReplaceAll(string(text), "NAME", "name"), "")
 		// Spell out the defaults that "" stands for.
 		c.GossipEncryption, c.Limits[0].Zone = cmp.Or(c.GossipEncryption, gossip.Require), cmp.Or(c.Limits[0].Zone, "UTC")
-		c.CompatibilityLevel = cmp.Or(c.CompatibilityLevel, 1)
 		return c
 	}
 	want := parse(decodeYAML(t, base))

@@ -17,7 +17,7 @@ type fileSchema struct {
 	Node    at[string] `yaml:"node" unset:"the host name" apply:"restart" doc:"Name of this node, in the same format as 'cluster'. It must be unique in the cluster and stable across restarts. '--node' overrides it."`
 	Region  at[string] `yaml:"region" default:"default" apply:"restart" doc:"Region of this node, in the same format as 'cluster'. Nodes in the same region gossip more often. '--region' overrides it."`
 
-	Level at[uint64] `yaml:"compatibility_level" default:"1" range:"1..2" apply:"reload" doc:"With '2', the node rejects [operations and settings that are usually mistakes](../operations/compatibility-level.md). It is not replicated, so set it on all nodes."`
+	Level lenient[at[uint64]] `yaml:"compatibility_level" range:"2..2" apply:"reload" doc:"Has no effect, but keeps the same checks after a [rollback](../operations/upgrade.md#roll-back). The only valid value is '2'."`
 
 	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..4000" apply:"restart" doc:"IP addresses, CIDR ranges and [lists](#networks) of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host and does not send the API token, or all of its clients share one bucket."`
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`

@@ -3,14 +3,12 @@ package config
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +21,6 @@ type TLS struct {
 	ClientCA  string // who may connect: clients with a certificate that it signed; "": anybody
 
 	where map[string]string // of each file, in the config: FILE:LINE:COLUMN: field
-
-	tolerated [][sha256.Size]byte // hashes of files whose damaged blocks are skipped; see checkAtStart
 }
 
 // tls reads the section. Paths that are not absolute are as seen from the config file. The
@@ -125,7 +121,7 @@ func certPool(path string, text []byte) (*x509.CertPool, error) {
 
 // check tells what is wrong with the files, and where in the config they are named.
 func (f *TLS) check(now time.Time) error {
-	if f.Cert == "" {
+	if f.Cert == "" || f.Key == "" {
 		return nil
 	}
 	texts, err := f.Read()
@@ -133,29 +129,6 @@ func (f *TLS) check(now time.Time) error {
 		_, _, err = f.Parse(texts, now)
 	}
 	return err
-}
-
-// checkAtStart is check, except that a damaged block in an otherwise usable file is a warning: the first release skipped such blocks, and
-// its configs must still start. Parse then accepts these exact files. A file that is damaged later, perhaps half written, is still rejected.
-func (f *TLS) checkAtStart(now time.Time) (warnings []string, err error) {
-	strict := f.check(now)
-	if strict == nil {
-		return nil, nil
-	}
-	texts, err := f.Read()
-	if err != nil {
-		return nil, err
-	}
-	for i, path := range f.Paths() {
-		if err := checkPEM(path, texts[i]); err != nil {
-			f.tolerated = append(f.tolerated, sha256.Sum256(texts[i]))
-			warnings = append(warnings, strings.Replace(f.at(path, err).Error(), ": tls.", ": warning: tls.", 1)+". The damaged blocks are ignored")
-		}
-	}
-	if f.check(now) != nil {
-		return nil, strict
-	}
-	return warnings, nil
 }
 
 // expiryWarnings names the certificates that expire soon, and the expired ones that do not prevent a start.
@@ -174,13 +147,15 @@ func (f *TLS) expiryWarnings(now time.Time) (warnings []string) {
 	return warnings
 }
 
-func (f *TLS) tolerates(text []byte) bool { return slices.Contains(f.tolerated, sha256.Sum256(text)) }
-
 func (f *TLS) Parse(texts [][]byte, now time.Time) (*tls.Config, *x509.Certificate, error) {
-	for i, path := range []string{f.Cert, f.Key} {
-		if err := checkPEM(path, texts[i]); err != nil && !f.tolerates(texts[i]) {
-			return nil, nil, f.at(path, err)
+	var damaged []error
+	for i, path := range f.Paths() {
+		if err := checkPEM(path, texts[i]); err != nil {
+			damaged = append(damaged, f.at(path, err))
 		}
+	}
+	if damaged != nil {
+		return nil, nil, errors.Join(damaged...)
 	}
 	pair, err := tls.X509KeyPair(texts[0], texts[1])
 	if err != nil {
@@ -195,9 +170,6 @@ func (f *TLS) Parse(texts [][]byte, now time.Time) (*tls.Config, *x509.Certifica
 	config := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: ALPN, Certificates: []tls.Certificate{pair}}
 	if f.ClientCA != "" {
 		config.ClientAuth = tls.RequireAndVerifyClientCert
-		if err := checkPEM(f.ClientCA, texts[2]); err != nil && !f.tolerates(texts[2]) {
-			return nil, nil, f.at(f.ClientCA, err)
-		}
 		if config.ClientCAs, err = certPool(f.ClientCA, texts[2]); err != nil {
 			return nil, nil, f.at(f.ClientCA, err)
 		}

@@ -25,8 +25,8 @@ func TestVoters(t *testing.T) {
 		if (err != nil) != (want == 0) || err == nil && c.Voters != want {
 			t.Errorf("%s: Voters is %d, %v", value, c.Voters, err)
 		}
-		if len(warnings) > 0 != (want == 2) || len(c.Mistakes) > 0 {
-			t.Errorf("%s: the warnings are %q, and the mistakes %v", value, warnings, c.Mistakes)
+		if len(warnings) > 0 != (want == 2) {
+			t.Errorf("%s: the warnings are %q", value, warnings)
 		}
 	}
 	c := Default()

@@ -17,8 +17,6 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // A strict reading of YAML into a struct: every mistake is reported, each with line, column
@@ -42,16 +40,12 @@ type reader struct {
 	file     string
 	problems []problemAt
 	warnings []string
-	mistakes []mistake.Mistake   // each is also a warning
 	empty    map[string]position // by path: lists and mappings without a value
 	called   map[string]string   // by name: what the section keys says of it, as crdt.Definition.Key has it
 
 	lists        map[string]*addressList // the section networks, by name
 	networkFiles []networkFile
 	expanded     int // the number of networks that names have stood for so far
-
-	level         int      // the file's compatibility_level
-	levelWarnings []string // see Config.LevelWarnings
 
 	noSecrets bool // see ReadWithoutSecrets
 
@@ -63,15 +57,19 @@ type problemAt struct {
 	text string
 }
 
-func (p position) problem(format string, args ...any) problemAt {
-	return problemAt{p, fmt.Sprintf(format, args...)}
-}
-
-const maxProblems = 20
+// maxProblems bounds the report for a file that is no config at all.
+const maxProblems = 1000
 
 func (r *reader) fail(pos position, format string, args ...any) {
 	if len(r.problems) < maxProblems {
-		r.problems = append(r.problems, pos.problem(format, args...))
+		r.problems = append(r.problems, problemAt{pos, fmt.Sprintf(format, args...)})
+	}
+}
+
+// failIfEmpty reports a section that is present in the file but has no content.
+func (r *reader) failIfEmpty(section string) {
+	if pos, isEmpty := r.empty[section]; isEmpty {
+		r.fail(pos, "%s: empty; add its entries, or remove it", section)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/request/errcode"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
@@ -59,7 +58,7 @@ func (s *API) hasData() bool {
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	var restore private.Restore
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
-		if !merge && private.Of(s.Limiter).Compatibility().Rejects(compat.RestoreOverData) && s.hasData() {
+		if !merge && s.hasData() {
 			return errNotEmpty
 		}
 		restore, err = s.uploads().ReadBackup(body)

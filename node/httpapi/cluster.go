@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/hotkeys"
 	"github.com/openclaw/edge/node/internal/decision/view"
 	"github.com/openclaw/edge/node/internal/diagnostics/status"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/page"
 )
@@ -59,9 +58,7 @@ func (s *API) page(w http.ResponseWriter, _ *http.Request, file string) (int, er
 func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
 	set := s.Limiter.InForce()
 	all := api.Limits{Version: set.Set.Edition.Version(), Limits: make([]api.Limit, len(set.All)), Groups: map[string][]string{}, Plans: plansOf(set)}
-	if level := private.Of(s.Limiter).Compatibility().Get(); level > 1 {
-		all.CompatibilityLevel = level
-	}
+	all.CompatibilityLevel = 2
 	for i, l := range set.All {
 		all.Limits[i] = view.Limit(s.Limiter, l)
 		for _, group := range l.Groups {

@@ -17,8 +17,7 @@ limits:
   - {name: daily, key: org, capacity: 1000, window: day}
   - {name: credits, key: org, capacity: 0, window: lifetime}
   - {name: locking, key: user, capacity: 0, window: lifetime, lockout: 1h}
-groups: {api: [burst, credits], only: [locking]}
-plans: {gift: {credits: 10}}`
+groups: {api: [burst, credits], only: [locking]}`
 
 func TestTopUpReportsTheDebtItPays(t *testing.T) {
 	harness.Story(t, 1, balances, func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -63,13 +62,11 @@ func TestResetOfAGroupKeepsPrepaidBalances(t *testing.T) {
 	for _, query := range []string{"", "?idempotency_key=ticket"} {
 		harness.Story(t, 1, balances, func(_ *memnet.Network, nodes []*harness.Operator) {
 			a := nodes[0]
-			a.OK(`PUT /-/plans/org=bob {"plan":"gift"}`)
-			for _, who := range []string{"ann", "bob"} {
-				a.OK("POST /v1/topup/credits/"+who+"?tokens=100", "POST /v1/take/api/"+who+"?cost=18")
-			}
+			a.OK("POST /v1/topup/credits/ann?tokens=100", "POST /v1/topup/credits/bob?tokens=100", `PUT /-/plans/org=bob {"overrides":{"credits":10}}`)
+			a.OK("POST /v1/take/api/ann?cost=18", "POST /v1/take/api/bob?cost=18")
 			a.Want("POST /v1/reset/api/ann"+query, `"burst","key":"ann","tokens":20,.*"skipped":\["credits"\]`)
 			a.Want("GET /v1/buckets/credits/ann", `"tokens":82,`)
-			a.Want("POST /v1/reset/credits/ann"+query, `"tokens":100,.*"restored_top_ups":18\b`)
+			a.Want("POST /v1/reset/credits/ann"+query, "^400 .*prepaid balance")
 			a.Want("POST /v1/reset/api/bob"+query, `"tokens":110,.*"restored_top_ups":8\b`)
 
 			a.OK("POST /v1/topup/locking/ann?tokens=10", "POST /v1/take/only/ann?cost=10")

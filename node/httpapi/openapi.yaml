@@ -514,7 +514,7 @@ components:
       required: [version, limits]
       properties:
         version: *integer
-        compatibility_level: {type: integer, description: The setting of the node that responds. It is absent at level 1.}
+        compatibility_level: {type: integer, description: Always 2.}
         limits: {type: array, items: {$ref: "#/components/schemas/Limit"}}
         groups: {type: object, additionalProperties: *strings}
         plans:
@@ -866,7 +866,7 @@ paths:
         description: |-
           Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
 
-          At compatibility level 2, the reset of a prepaid balance by its name returns 400, and so does that of a quota with the header Idempotency-Key but without the parameter.
+          The reset of a prepaid balance by its name returns 400, and so does that of a quota with the header Idempotency-Key but without the parameter.
 
           A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
 
@@ -1016,7 +1016,7 @@ paths:
     parameters: *byKey
     post:
       <<: &topUpOp
-        description: At compatibility level 2, a lifetime quota returns 400 if it has an allowance by default, in any plan, or in the customer's override.
+        description: A lifetime quota returns 400 if it has an allowance by default, in any plan, or in the customer's override.
         tags: [customers]
         security: *write
         parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}, &confirm {$ref: "#/components/parameters/confirm"}]
@@ -1338,7 +1338,7 @@ paths:
         A node runs one import, backup or restore at a time, and returns 409 for a second one. A transfer may take any time, with no stall longer than 30 s. Applying a file may take 15 minutes.
       tags: [operations]
       security: *operator
-      parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409 at compatibility level 2.", schema: {type: boolean}}]
+      parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409.", schema: {type: boolean}}]
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         "200":

@@ -23,9 +23,8 @@ func (l *Limit) Unsupported() error {
 		return nil
 	}
 	advice := "Upgrade the node or, if all nodes are upgraded, increase version in the config"
-	if setting, _, _ := strings.Cut(unknown, "="); setting == "counts" || setting == "in_flight" { // how package config marks an invalid value
-		advice = "The likely cause is a mistake in its " + setting + " setting: run openclaw-edge check --strict on the config file. " +
-			"If that finds none, upgrade the node or, if all nodes are upgraded, increase version in the config"
+	if setting, _, _ := strings.Cut(unknown, "="); setting == "counts" || setting == "in_flight" { // how earlier releases stored an invalid value
+		advice = "The likely cause is a mistake in its " + setting + " setting: correct the config file until openclaw-edge check accepts it, and increase its version"
 	}
 	return &api.Refusal{
 		Status: http.StatusNotImplemented,

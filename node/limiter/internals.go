@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/request/netset"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/startup"
@@ -26,7 +25,6 @@ func (n internals) Store() *store.Store               { return n.store }
 func (n internals) Denials() *denials.Table           { return n.denials }
 func (n internals) Rejections() *rejections.Monitor   { return &n.rejections }
 func (n internals) StartGate() *startup.Gate          { return &n.start }
-func (n internals) Compatibility() *compat.Level      { return &n.compat }
 func (n internals) SetProxies(proxies []netip.Prefix) { n.proxies = netset.Merge(proxies) }
 
 func (n internals) TimeOfDay() time.Time { return n.clock.Now() }

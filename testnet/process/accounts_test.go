@@ -22,7 +22,7 @@ import (
 
 const accountsConfig = `version: 1
 keys: {org: {header: X-Org}}
-limits: [{name: quota, key: org, capacity: 100, window: lifetime}]
+limits: [{name: quota, key: org, capacity: 100, window: 3650d}]
 plans: {pro: {quota: 5000}}
 gossip: {lease: 1s}
 persist:

@@ -21,6 +21,7 @@ version: 1
 limits:
   - {name: login, capacity: 5, refill_rate: 5/h, strict: true}
   - {name: offer, capacity: 1, window: lifetime, strict: true}
+  - {name: credits, capacity: 0, strict: true}
   - {name: pool, capacity: 4, in_flight: true, strict: true}
 envoy: {domains: {edge: [{match: [{key: user}], limit: offer}]}}
 `

@@ -88,7 +88,7 @@ func payAndLoseTheLastDisk(c *strictCluster) []*process.Node {
 	last := c.nodes[2]
 	b := &billing{t: c.t, client: http.Client{Timeout: soon}}
 	pay := func() bool {
-		status, _ := b.send(last, "POST", "/v1/topup/offer/bob?tokens=500", "payment")
+		status, _ := b.send(last, "POST", "/v1/topup/credits/bob?tokens=500", "payment")
 		return status == http.StatusOK
 	}
 	c.nodes[0].Stop()
@@ -104,7 +104,7 @@ func payAndLoseTheLastDisk(c *strictCluster) []*process.Node {
 		last.Eventually(soon, "accepts the payment", pay)
 	}
 	for _, n := range c.nodes {
-		n.Eventually(soon, "counts the payment once", func() bool { return n.Tokens("offer", "bob") == 501 })
+		n.Eventually(soon, "counts the payment once", func() bool { return n.Tokens("credits", "bob") == 500 })
 	}
 	return c.nodes
 }

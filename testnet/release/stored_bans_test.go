@@ -147,7 +147,7 @@ func checkLevelAndVoters(t *testing.T, n *process.Node) {
 		var cluster api.Cluster
 		return n.Get("/v1/cluster", &cluster) && cluster.WantedVoters == 3
 	})
-	expect(t, n, "POST /v1/topup/budget/level?tokens=5", http.StatusBadRequest) // level 2 rejects a top-up of an allowance
+	expect(t, n, "POST /v1/topup/budget/level?tokens=5", http.StatusBadRequest) // a top-up of an allowance
 }
 
 // signToken returns a token like storedToken for an issuer's URL. The RSA key in the fixtures'

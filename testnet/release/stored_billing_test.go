@@ -66,8 +66,8 @@ func (stored storedBilling) check(t *testing.T, nodes []*process.Node) {
 	}
 }
 
-// checkStrictTopUps checks the top-ups of a strict allowance. Fixtures at compatibility level 2
-// have none, because that level rejects them.
+// checkStrictTopUps checks the top-ups of a strict allowance. Later fixtures have none,
+// because such top-ups are now rejected.
 func checkStrictTopUps(t *testing.T, nodes []*process.Node) {
 	expectBodies(t, nodes[0], []exchange{
 		{"/v1/take/budget/strict-top-ups?cost=101", `"reason":"rate_limited"`},

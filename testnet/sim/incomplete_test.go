@@ -197,7 +197,7 @@ func (s *sources) restoreWithoutAVoter() {
 	two := s.inRandomOrder()[1:]
 	s.start(two...)
 	s.watch(15 * time.Second)
-	s.operate(two[0], "POST", "/-/restore", backup)
+	s.operate(two[0], "POST", "/-/restore?merge=true", backup)
 	s.noteRestore(saved)
 	s.awaitExports(two, 10*time.Second)
 }

@@ -25,7 +25,7 @@ const ledgerYAML = strictYAML + `
   - {name: overage, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: plain, key: user, capacity: 1000000, window: lifetime, counts: tokens}
   - {name: plan, key: user, capacity: 700, window: lifetime, counts: tokens, strict: true, then: packs}
-  - {name: packs, key: user, capacity: 900, window: lifetime, counts: tokens, strict: true, then: extra}
+  - {name: packs, key: user, capacity: 0, window: lifetime, counts: tokens, strict: true, then: extra}
   - {name: extra, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: free, key: user, capacity: 700, window: lifetime, counts: tokens, then: paid}
   - {name: ended, key: user, capacity: 0, window: lifetime, counts: tokens, then: owed}

@@ -288,7 +288,7 @@ func (h *history) loseDisk(m *sim.Machine) {
 func (h *history) restore(m *sim.Machine) {
 	file := h.operate(m, "GET", "/-/backup", nil)
 	h.load(8, 2*time.Second, nil)
-	h.operate(h.victim(), "POST", "/-/restore", file)
+	h.operate(h.victim(), "POST", "/-/restore?merge=true", file)
 }
 
 // restoreOntoEmptyDisks backs the cluster up, wipes all disks and restores the backup, while calls
@@ -309,7 +309,7 @@ func (h *history) restoreOntoEmptyDisks(m *sim.Machine) {
 		h.start(m)
 	}
 	h.recover()
-	h.operate(m, "POST", "/-/restore", file)
+	h.operate(m, "POST", "/-/restore?merge=true", file)
 	h.closed.Store(false)
 	h.Net.Default(h.link)
 }

@@ -200,7 +200,7 @@ func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 		l.recover()
 		l.Net.Default(delay(100 * time.Millisecond))
 		all := l.roles()
-		l.operate(all[2], "POST", "/-/restore", file)
+		l.operate(all[2], "POST", "/-/restore?merge=true", file)
 		l.newCall("budget", "ann", 30).on(all[0]).take()
 	})
 }
@@ -254,6 +254,7 @@ func (l *ledger) wantUsed(m *sim.Machine, limit string, want int64) {
 
 func TestAChargeWithoutACoordinatorIsSplitAgain(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
+		l.newCall("plan", "ann", 900).topUp()
 		l.newCall("plan", "ann", 1550).charge()
 		l.newCall("free", "ann", 700).charge()
 		l.strand(third)

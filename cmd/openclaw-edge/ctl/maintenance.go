@@ -107,7 +107,7 @@ type reloadCmd struct {
 
 func (*reloadCmd) Help() string {
 	return `If the limits in the file have a higher version than the cluster's, they become active on all nodes. If the file is invalid, nothing
-changes, and the error gives the line and column. That includes a mistake that would replace a working value. Other mistakes print a warning.
+changes, and the error gives the line and column.
 
 A change that resets or orphans customer data prints a warning. To see these warnings beforehand, run "openclaw-edge check NEW --against OLD".`
 }

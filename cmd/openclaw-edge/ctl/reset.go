@@ -22,7 +22,7 @@ type resetCmd struct {
 
 func (*resetCmd) Help() string {
 	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key,
-and prepaid balances: lifetime quotas in which the key has only top-ups. At compatibility level 2, naming such a balance is an error.
+and prepaid balances: lifetime quotas in which the key has only top-ups. Naming such a balance is an error.
 --all skips every key that has spent top-ups of a lifetime quota. It resets one key after another, so it is not atomic.`
 }
 

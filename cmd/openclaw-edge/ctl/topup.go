@@ -52,22 +52,18 @@ func (c *topupCmd) Run(s *session) error {
 	return nil
 }
 
-// warnOfTopUp warns if the customer can spend more or fewer tokens than the top-up's amount.
+// warnOfTopUp warns if the customer can spend fewer tokens than the top-up's amount.
 func warnOfTopUp(s *session, t *api.ToppedUp) {
 	if t.Revoked {
 		s.warn("no tokens were added; to grant them again, use a new --id")
 		return
 	}
-	hasAllowance := t.Capacity > 0
 	if t.DebtPaid > 0 {
 		hint := "earlier usage exceeded the balance, for example after a revoked top-up or a charge"
-		if hasAllowance {
+		if t.Capacity > 0 {
 			hint = "keep purchases in their own quota to protect them from a lowered allowance"
 		}
 		s.warn("%s of the %d tokens paid a debt, and cannot be spent; %s", number(t.DebtPaid), t.Tokens, hint)
-	}
-	if hasAllowance && t.Window == "lifetime" {
-		s.warn("every reset of %s will restore these tokens; if you reset it each billing period, revoke this top-up and use a quota that you never reset", name(t.Limit))
 	}
 }
 

@@ -189,7 +189,7 @@ func (s *Service) updatesOf(c *Change) ([]ledger.Update, error) {
 		return nil, err
 	}
 	sets := new(ledger.Account).Write(&u, 0)
-	if err := s.checkHostBits(network, c.Value); err != nil && sets.IsSet() { // a removal may use any spelling
+	if err := network.checkHostBits(c.Value); err != nil && sets.IsSet() { // a removal may use any spelling
 		return nil, err
 	}
 	if s.hasBothReadings(c, values) {

@@ -8,8 +8,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/settings/compat"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -63,10 +61,10 @@ func (n network) checkOverride(name string) error {
 	return nil
 }
 
-// checkHostBits rejects, from compatibility level 2, a network whose address has bits beyond its
-// prefix. The parameter value is the text of n.
-func (s *Service) checkHostBits(n network, value string) error {
-	if !n.IsValid() || !private.Of(s.Limiter).Compatibility().Rejects(compat.HostBits) {
+// checkHostBits rejects a network whose address has bits beyond its prefix. The parameter value is
+// the text of n.
+func (n network) checkHostBits(value string) error {
+	if !n.IsValid() {
 		return nil
 	}
 	given, _ := netip.ParsePrefix(value)

@@ -88,8 +88,8 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	return out, err
 }
 
-// checkNoAllowance applies this node's compatibility level to a new top-up. It is not a part of
-// decide, which the leader also runs for its peers.
+// checkNoAllowance judges a new top-up. It is not a part of decide, which the leader also runs for
+// what its peers have accepted.
 func (s *Service) checkNoAllowance(g *GrantWrite) error {
 	l := cmp.Or(g.Set, s.Limiter.InForce()).Find(g.Limit)
 	_, isRetry := s.Customers.Grant(ledger.GrantName{Limit: g.Limit, Key: g.Key, ID: g.ID})

@@ -7,8 +7,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/request/errcode"
-	"github.com/openclaw/edge/node/internal/settings/compat"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -130,16 +128,15 @@ func isPrepaid(b *limiter.Bucket) bool {
 	return b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance
 }
 
-// checkReset returns an error if the compatibility level forbids clearing the usage of an ask.
+// checkReset returns an error if clearing the usage of an ask would give credits or newer usage away.
 func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) error {
-	level := private.Of(s.Limiter).Compatibility()
 	switch {
 	case a.Limit.Window == crdt.NoWindow:
 		return nil
-	case level.Rejects(compat.PrepaidReset) && isPrepaid(b) && !s.isRepeatedReset(req, a):
+	case isPrepaid(b) && !s.isRepeatedReset(req, a):
 		return errcode.With(api.CodeNotApplied, api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
 			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name))
-	case level.Rejects(compat.ResetKeyInHeader) && req.HasHeaderKey && req.IdempotencyKey == "":
+	case req.HasHeaderKey && req.IdempotencyKey == "":
 		return errcode.With(api.CodeNotApplied, api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
 			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name))
 	}

@@ -156,8 +156,6 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 			warnings = append(warnings, "the TLS files were not reloaded: "+r.certs.fault)
 		}
 		r.warnOfTokens(&c)
-	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
-		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))
 	}
 	for _, warning := range warnings {
 		r.Log.Warn(warning)
@@ -179,7 +177,6 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	}
 	warnings = append(warnings, r.Applier.ApplyLocal(&c)...)
 	r.Applier.Judge.Record(nil)
-	r.Mistakes.Set(float64(len(c.Mistakes)))
 	r.Log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	pending := r.Applier.NeedRestart(&c)
 	if r.noGRPC && c.Envoy != nil {

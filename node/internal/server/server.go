@@ -60,10 +60,9 @@ type Config struct {
 	GossipAddr func() string // returns "" without gossip
 	Stopping   func()        // releases the calls that wait for the start, so that the listeners can drain
 
-	Applier        reload.Applier   // hands a reloaded file to the node's parts
-	Mistakes       prometheus.Gauge // set to the number of mistakes in that file
-	EditWarnings   func() []string  // returns what edits of limits have done to customers' data since the last call
-	StrictObstacle func() string    // names the nodes for which the first strict limit will wait, or returns ""
+	Applier        reload.Applier  // hands a reloaded file to the node's parts
+	EditWarnings   func() []string // returns what edits of limits have done to customers' data since the last call
+	StrictObstacle func() string   // names the nodes for which the first strict limit will wait, or returns ""
 }
 
 // Server connects one node to its callers, its files and systemd. Call Open, then Run, then Close.

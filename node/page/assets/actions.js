@@ -10,9 +10,9 @@ const bucket = (op, limit, who, more = "") => ({ path: `/v1/${op}/${encodeURICom
 // A PUT changes only the fields that it names, so a block keeps the plan, and a plan keeps the block.
 const account = (who, body) => ({ method: "PUT", path: "/-/plans/" + encodeURIComponent(who.path), body });
 
-// rejected says which actions the node's compatibility level forbids for the usage u of a limit. config is the body of GET /v1/limits.
+// rejected says which actions the node rejects for the usage u of a limit. config is the body of GET /v1/limits.
 export function rejected(config, u) {
-  if (!(config.compatibility_level >= 2) || u.window !== "lifetime") return {};
+  if (u.window !== "lifetime") return {};
   const inPlans = (config.plans ?? []).flatMap((p) => p.limits ?? []).filter((l) => l.limit === u.limit);
   return { topUp: [u, u.terms, ...inPlans].some((l) => l.capacity > 0 && !l.unlimited), reset: u.capacity === 0 && u.topped_up > 0 };
 }

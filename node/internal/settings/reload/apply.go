@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/request/jwt"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
 
@@ -22,7 +21,6 @@ type Applier struct {
 	Webhooks  *webhook.Sender
 	Tokens    *jwt.Verifier
 	Denials   *denials.Service
-	Level     *compat.Level
 	SetVoters func(int)
 
 	SetRatingsLimit func(name string)
@@ -34,7 +32,7 @@ type Applier struct {
 }
 
 // Apply activates a file. Its gossip settings apply even if its version is outdated, as in a region
-// that has not copied the newest limits yet, but not if it is rejected for a mistake.
+// that has not copied the newest limits yet, but not if it is rejected for another reason.
 func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err error) {
 	next := a.atNextStart(c)
 	if err := next.Check(); err != nil {
@@ -67,10 +65,6 @@ func (a *Applier) ApplyLocal(c *config.Config) (warnings []string) {
 	if c.LogDenials != a.Applied.LogDenials {
 		a.Denials.SetLogging(c.LogDenials)
 		a.Applied.LogDenials = c.LogDenials
-	}
-	if c.CompatibilityLevel != a.Applied.CompatibilityLevel {
-		a.Level.Set(c.CompatibilityLevel)
-		a.Applied.CompatibilityLevel = c.CompatibilityLevel
 	}
 	return warnings
 }

@@ -13,11 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/settings/compat"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 // JudgeConfig holds the dependencies of a Judge.
@@ -31,8 +28,7 @@ type JudgeConfig struct {
 	Accepted    prometheus.Gauge // set to 0 while there is a Fault, and otherwise to 1
 }
 
-// Judge decides whether the limits of a config file may replace the working ones. The file's own
-// compatibility level decides, not the active one.
+// Judge decides whether the limits of a config file may replace the working ones.
 type Judge struct {
 	JudgeConfig
 	fault atomic.Pointer[string] // nil: there is none
@@ -65,37 +61,12 @@ func (j *Judge) Record(err error) (isNew bool) {
 	return before != j.Fault()
 }
 
-// rule returns what the limits of a file are checked for.
-func rule(c *config.Config) []mistake.Mistake {
-	if !compat.RemovedPlan.RejectedAt(c.CompatibilityLevel) {
-		return c.Mistakes
-	}
-	return append([]mistake.Mistake{mistake.RemovedPlanInUse(nameOf(c))}, c.Mistakes...)
-}
-
 func nameOf(c *config.Config) string { return cmp.Or(c.File, "Config.Limits") }
 
-// check returns the limits of a reloaded file, or the mistakes for which it is rejected.
+// check returns the limits of a reloaded file, and an error if it removes a plan that has customers.
 func (j *Judge) check(c *config.Config, force bool) (agreement.File, error) {
-	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: rule(c)}
-	if !force && len(j.Limits.View().Members) > 1 && c.LimitsVersion <= j.Limits.Newest().Edition.Version() {
-		file.Mistakes = c.Mistakes // an outdated file removes no plan, and its gossip settings must still apply
-	}
-	if err := j.checkWithoutMajority(file); err != nil {
-		return file, err
-	}
-	return file, j.Limits.CheckMistakes(file)
-}
-
-// checkWithoutMajority judges the mistakes of a file as if every plan had customers, unless this
-// node has a majority. The other side of a partition may have assigned any plan.
-func (j *Judge) checkWithoutMajority(file agreement.File) error {
-	if len(file.Mistakes) == 0 || j.HasMajority() && j.HasAllData() {
-		return nil
-	}
-	set, err := crdt.NewSet(0, file.Version, file.Limits)
-	if err != nil {
-		return err
-	}
-	return mistake.Check(file.Mistakes, mistake.Working{Set: j.Limits.InForce()}, set)
+	// An outdated file removes no plan, and its gossip settings must still apply.
+	isOutdated := !force && len(j.Limits.View().Members) > 1 && c.LimitsVersion <= j.Limits.Newest().Edition.Version()
+	file := agreement.File{Name: nameOf(c), Limits: c.Limits, Version: c.LimitsVersion, GuardsPlans: !isOutdated}
+	return file, j.Limits.CheckPlans(file, j.HasMajority() && j.HasAllData())
 }

@@ -8,8 +8,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/settings/compat"
-	"github.com/openclaw/edge/node/internal/settings/mistake"
 )
 
 const (
@@ -34,23 +32,12 @@ type start struct {
 }
 
 // Start puts the node's config file on trial (see package agreement) if it may replace working
-// limits. It must be called before gossip runs. saved holds the limits of the previous run, and
-// before those that they had replaced. Either may be nil.
-func (j *Judge) Start(saved, before *crdt.Set) {
-	c, file := j.Settings, j.Limits.InForce()
+// limits. It must be called before gossip runs. saved holds the limits of the previous run, or nil.
+func (j *Judge) Start(saved *crdt.Set) {
+	c := j.Settings
+	isMember := c.WantedVoters() > 1 || c.NoVote
 	j.start.saved = saved
-	mistakes := rule(c)
-	if compat.ReusedVersion.RejectedAt(c.CompatibilityLevel) && (c.WantedVoters() > 1 || c.NoVote) { // a single node applies any version
-		mistakes = append(mistakes, mistake.ReusedVersion(nameOf(c)))
-	}
-	if compat.RemovedPlan.RejectedAt(c.CompatibilityLevel) {
-		// A newer file may lack a plan that was added while this node was down.
-		j.start.isPending = saved == nil || file.Newer(saved) || mistake.Check(mistakes, mistake.Working{Set: saved}, file) != nil
-	}
-	if !j.start.isPending {
-		mistakes = c.Mistakes
-	}
-	j.Limits.Start(mistakes, saved, before)
+	j.start.isPending = j.Limits.Start(nameOf(c), isMember, saved)
 }
 
 // CaughtUp is called once, when the node has loaded its customers, and before it is ready. A single

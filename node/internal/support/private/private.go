@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/startup"
 )
@@ -53,9 +52,6 @@ type Limiter interface {
 	Rejections() *rejections.Monitor
 	// StartGate returns the gate at which calls wait for the node's start.
 	StartGate() *startup.Gate
-	// Compatibility returns the node's compatibility level. It is found here because the limiter is
-	// the one part that every front end is given.
-	Compatibility() *compat.Level
 	// SetProxies sets the trusted proxies, which Count leaves out. It must be called before the
 	// limiter is used.
 	SetProxies(proxies []netip.Prefix)
@@ -74,7 +70,7 @@ type Limiter interface {
 	// HasUsage reports whether any bucket was used, even if it has been reset since. A denied take
 	// uses none.
 	HasUsage() bool
-	// CheckNoAllowance returns an error if the compatibility level forbids a new top-up of l for a key.
+	// CheckNoAllowance returns an error if a reset of l would return a new top-up for a key.
 	CheckNoAllowance(l *store.Limit, key string) error
 
 	// Count counts one request in a limit with count_when, unless the key is exempt, a trusted

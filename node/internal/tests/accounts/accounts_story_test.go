@@ -81,7 +81,7 @@ func TestWritesOnBothSidesOfAPartitionAreKept(t *testing.T) {
 }
 
 func TestAcknowledgedWritesSurviveACrash(t *testing.T) {
-	harness.Story(t, 1, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}, {name: quota, key: org, capacity: 10, window: lifetime}]\nplans: {pro: {calls: 1000}}", func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 1, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}, {name: quota, key: org, capacity: 10, window: 3650d}]\nplans: {pro: {calls: 1000}}", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.OK("PUT /-/plans/org=ann?plan=pro", "POST /v1/take/calls/ann?cost=900", "POST /-/snapshot")
 		a.OK("PUT /-/plans/org=ann?plan=", "PUT /-/plans/org=bad?blocked=fraud", "POST /v1/topup/quota/ann?tokens=50000")
@@ -94,7 +94,7 @@ func TestAcknowledgedWritesSurviveACrash(t *testing.T) {
 }
 
 func TestTopUpsAddToTheCapacity(t *testing.T) {
-	harness.Story(t, 2, "limits: [{name: credits, key: org, capacity: 10, window: lifetime, warn_at: 50%}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 2, "limits: [{name: credits, key: org, capacity: 10, window: 3650d, warn_at: 50%}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
 		a.Want("POST /v1/topup/credits/ann?tokens=500", `"topped_up":500,"remaining":510,"capacity":10,.*"idempotent":false`)
 		if err := a.TopUp(a.Find("credits"), "bob", 500); err != nil { // this call stores the top-up inside the bucket, as older releases do

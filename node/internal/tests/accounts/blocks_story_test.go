@@ -43,7 +43,7 @@ func TestABlockEndsOnAllNodes(t *testing.T) {
 		wantAll(`^403 .* is blocked","code":"other","reason":"blocked"`, blocked...)
 		time.Sleep(2 * time.Second)
 		wantAll("^200 ", blocked...)
-		harness.NewOperator(c.Machine).Do("POST /-/restore", backup)
+		harness.NewOperator(c.Machine).Do("POST /-/restore?merge=true", backup)
 		b.Restart()
 		time.Sleep(10 * time.Second)
 		wantAll("^200 ", blocked...)
@@ -90,8 +90,8 @@ func TestBlockedNetworks(t *testing.T) {
 	harness.Story(t, 3, blockLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
 		b.OK("POST /v1/take/address/203.0.113.7") // its bucket caches that it is not blocked
-		a.Want("PUT /-/plans/ip=203.0.113.99%2F24?blocked=abuse", `"customer":"ip=203.0.113.0/24"`)
-		a.Want("POST /-/plans ip,blocked\n2001:DB8:1::7/48,abuse\n::ffff:198.51.100.0/120,abuse", `"customers":2`)
+		a.Want("PUT /-/plans/ip=203.0.113.0%2F24?blocked=abuse", `"customer":"ip=203.0.113.0/24"`)
+		a.Want("POST /-/plans ip,blocked\n2001:DB8:1:0::/48,abuse\n::ffff:198.51.100.0/120,abuse", `"customers":2`)
 		b.Restart()
 		time.Sleep(5 * time.Second)
 		long := strings.Repeat("x", 300)

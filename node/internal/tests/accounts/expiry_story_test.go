@@ -68,7 +68,7 @@ func TestAnOverrideEndsOnAllNodes(t *testing.T) {
 		wantTrialEnded(nodes...)
 		b.Want("POST /v1/take/exact/acme", "^429 ")
 		b.Want("POST /v1/reserve/calls/acme", "^429 ")
-		harness.NewOperator(c.Machine).Do("POST /-/restore", backup)
+		harness.NewOperator(c.Machine).Do("POST /-/restore?merge=true", backup)
 		b.Restart()
 		time.Sleep(10 * time.Second)
 		wantTrialEnded(nodes...)
@@ -113,7 +113,7 @@ func TestAnOverrideEndsInABackup(t *testing.T) {
 	})
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		sleepUntil(90)
-		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Do("POST /-/restore?merge=true", backup)
 		wantTrialEnded(nodes...)
 	})
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	plainQuota  = "limits: [{name: quota, key: org, capacity: 100, window: lifetime}]"
-	strictQuota = "limits: [{name: quota, key: org, capacity: 100, window: lifetime, strict: true}]"
+	plainQuota  = "limits: [{name: quota, key: org, capacity: 100, window: 3650d}]"
+	strictQuota = "limits: [{name: quota, key: org, capacity: 100, window: 3650d, strict: true}]"
 	strictRate  = "limits: [{name: quota, key: org, capacity: 100, refill_rate: 1/d, strict: true}]"
 	otherQuota  = "limits: [{name: other, key: org, capacity: 100, window: lifetime}]"
 )
@@ -76,8 +76,8 @@ func TestAnErasureGoesByTheStrictClock(t *testing.T) {
 				unaware, aware = nodes[3].Do("GET /-/backup", ""), nodes[0].Do("GET /-/backup", "")
 				isolateLast(false)
 				wantOnlyUnerasedUsage(nodes...)
-				nodes[0].Do("POST /-/restore", unaware)
-				nodes[0].Do("POST /-/restore", aware)
+				nodes[0].Do("POST /-/restore?merge=true", unaware)
+				nodes[0].Do("POST /-/restore?merge=true", aware)
 				wantOnlyUnerasedUsage(nodes...)
 				ended = time.Now()
 			})
@@ -85,7 +85,7 @@ func TestAnErasureGoesByTheStrictClock(t *testing.T) {
 				harness.Story(t, 1, yaml, func(_ *memnet.Network, nodes []*harness.Operator) {
 					time.Sleep(time.Until(ended))
 					for _, backup := range order {
-						nodes[0].Do("POST /-/restore", backup)
+						nodes[0].Do("POST /-/restore?merge=true", backup)
 					}
 					wantOnlyUnerasedUsage(nodes...)
 				})

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-const signupLimits = `limits: [{name: quota, key: org, capacity: 100, window: lifetime, lockout: 1h, %s}]
+const signupLimits = `limits: [{name: quota, key: org, capacity: 100, window: 3650d, lockout: 1h, %s}]
 plans: {pro: {quota: 200}}`
 
 // firstSignup leaves data of every type. Its reservation expires after 20 s.
@@ -93,7 +93,7 @@ func TestBackupsFromBothSidesOfAnErasureRestoreInAnyOrder(t *testing.T) {
 				for _, order := range [][]string{{first, second}, {second, first}, {first, second, first, second}, {second, first, second}} {
 					target := start()
 					for _, backup := range order {
-						target.Do("POST /-/restore", backup)
+						target.Do("POST /-/restore?merge=true", backup)
 						time.Sleep(time.Second)
 					}
 					time.Sleep(30 * time.Second)

@@ -22,7 +22,7 @@ limits:
   - {name: monthly, key: org, capacity: 500, window: lifetime, strict: true, then: credits}
   - {name: credits, key: org, capacity: 0, window: lifetime, strict: true}
   - {name: meter, key: org, capacity: 1000, window: lifetime, strict: true}
-  - {name: plain, key: org, capacity: 1000, window: lifetime}
+  - {name: plain, key: org, capacity: 1000, window: 3650d}
 plans: {pro: {meter: unlimited}}
 `
 
@@ -142,7 +142,7 @@ func TestARestoreCommitsItsTopUps(t *testing.T) {
 		backup = nodes[0].Do("GET /-/backup", "")
 	})
 	withCluster(t, quotas, func(c *cluster) {
-		c.third.Do("POST /-/restore", backup)
+		c.third.Do("POST /-/restore?merge=true", backup)
 		c.leader.OK("POST /v1/take/credits/ann?cost=10")
 	})
 }

@@ -52,7 +52,7 @@ func reserve(o *harness.Operator, bucket string, cost int) (id string) {
 
 func TestATopUpInOneQuotaGetsBucketsInItsWholeChain(t *testing.T) {
 	const limits = `limits:
-  - {name: a, key: org, capacity: 10, window: lifetime, max_buckets: 1, strict: %[1]t, then: b}
+  - {name: a, key: org, capacity: 10, window: 3650d, max_buckets: 1, strict: %[1]t, then: b}
   - {name: b, key: org, capacity: 10, window: day, max_buckets: 1, strict: %[2]t, then: c}
   - {name: c, key: org, capacity: 10, window: month, max_buckets: 1, strict: %[2]t}`
 	for _, strict := range [][]any{{false, false}, {false, true}, {true, true}} {

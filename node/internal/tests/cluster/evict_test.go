@@ -16,7 +16,7 @@ import (
 
 const evictingYAML = `
 limits:
-  - {name: quota, key: org, capacity: 1000, window: lifetime, on_partition: open}
+  - {name: quota, key: org, capacity: 1000, window: 3650d, on_partition: open}
   - {name: offer, key: user, capacity: 1, window: lifetime, strict: true}
 plans: {pro: {quota: {capacity: 2000}}}
 `

@@ -21,9 +21,9 @@ const auditedLimits = `
 version: 1
 keys: {org: {header: X-Org}, user: {header: X-User}, api_key: {header: X-Key, hash: true}}
 limits:
-  - {name: quota, key: org, capacity: 1000, window: lifetime}
+  - {name: quota, key: org, capacity: 1000, window: 3650d}
   - {name: login, key: [org, user], capacity: 1, refill_rate: 1/d, lockout: 1h}
-  - {name: keyed, key: api_key, capacity: 1000, window: lifetime}
+  - {name: keyed, key: api_key, capacity: 1000, window: 3650d}
 groups: {both: [quota, login]}
 plans: {pro: {quota: 5000}}
 envoy: {domains: {edge: [{match: [{key: org}], limit: quota}]}}
@@ -116,7 +116,7 @@ func TestAuditLogHasEveryHTTPOperation(t *testing.T) {
 		a.send(step[0], "Idempotency-Key", "inv-7")
 		a.want(step[1:]...)
 	}
-	a.send("POST /-/restore " + a.send("GET /-/backup"))
+	a.send("POST /-/restore?merge=true " + a.send("GET /-/backup"))
 	if got := a.lines(); len(got) != 2 || got[0] != "backup"+byOperator || !strings.HasPrefix(got[1], "restore amount=") {
 		t.Errorf("backup and restore: %q", got)
 	}

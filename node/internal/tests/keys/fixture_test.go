@@ -61,7 +61,7 @@ type fixture struct {
 
 func start(t *testing.T, c limitCase) *fixture {
 	f := &fixture{limitCase: c, t: t, marks: map[string]int64{}, http: new(http.Transport)}
-	period := "window: lifetime" // top-ups need a quota
+	period := "window: 3650d" // top-ups need a quota
 	if c.sized {
 		period = "refill_rate: 2/h"
 	}

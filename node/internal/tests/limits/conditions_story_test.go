@@ -39,7 +39,7 @@ func TestConditionsReachAllNodesAndSurviveARestart(t *testing.T) {
 func TestALowercaseKeyIsOneCustomer(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, source := range []string{"{query: name, lowercase: true}", "{cookie: name, lowercase: true, hash: true}"} {
-		harness.Story(t, 3, "limits: [{name: daily, key: "+source+", capacity: 10, window: lifetime}]\nplans: {pro: {daily: 100}}", func(_ *memnet.Network, nodes []*harness.Operator) {
+		harness.Story(t, 3, "limits: [{name: daily, key: "+source+", capacity: 10, window: 3650d}]\nplans: {pro: {daily: 100}}", func(_ *memnet.Network, nodes []*harness.Operator) {
 			a, b, c := nodes[0], nodes[1], nodes[2]
 			a.OK("PUT /-/plans/name=ÉMILE?plan=pro", "POST /v1/topup/daily/Émile?tokens=5")
 			time.Sleep(5 * time.Second)

@@ -149,7 +149,7 @@ func TestARestoreAfterAKeyEditErasesTheRightCustomer(t *testing.T) {
 					n := nodes[0]
 					time.Sleep(time.Minute)
 					n.OK("POST /-/erase/" + c.erased)
-					n.Do("POST /-/restore", backup)
+					n.Do("POST /-/restore?merge=true", backup)
 					n.Config = fixture.WithFile(t, n.Config, harness.AccountsFile(2, limitA(k.by("org"))))
 					n.Restart()
 					k.want(c.isKept, nodes)
@@ -197,7 +197,7 @@ func TestUsageThatReturnsUnderAnotherKeyKeepsItsCustomer(t *testing.T) {
 
 // After this edit, no limit has the former name, so the customer can only be erased under the new one.
 func TestAnErasureCoversAKeyThatHasMovedToAnotherHeader(t *testing.T) {
-	const settings = "key: {header: %s}, capacity: 100, window: lifetime"
+	const settings = "key: {header: %s}, capacity: 100, window: 3650d"
 	withEdits(t, fmt.Sprintf(settings, "X-A"), func(e *editor) {
 		e.OK("POST /v1/topup/a/bob?tokens=50", "POST /v1/take/a/bob?cost=120")
 		e.edit(fmt.Sprintf(settings, "X-B"))

@@ -45,7 +45,7 @@ func TestABackupFromBeforeAKeyEditMovesNoUsage(t *testing.T) {
 	withReloads(t, func(e *editor) {
 		backup := e.Do("GET /-/backup", "")
 		e.edit(lowercase)
-		e.Do("POST /-/restore", backup)
+		e.Do("POST /-/restore?merge=true", backup)
 		e.wantLeft("ann", 0)
 		e.edit(prepaid)
 		e.wantLeft("Ann", 40)
@@ -97,7 +97,7 @@ func TestARestoredReservationFromBeforeAnEditRefundsNothing(t *testing.T) {
 	})
 	harness.Story(t, 1, limitA(monthly), func(_ *memnet.Network, nodes []*harness.Operator) {
 		time.Sleep(time.Minute)
-		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Do("POST /-/restore?merge=true", backup)
 		nodes[0].Send("POST /v1/settle/" + id + "?used=0")
 		nodes[0].ExpectLevel("after the settlement", "a", "Ann", 50, 0)
 	})
@@ -157,7 +157,7 @@ func TestARestoredReservationIsSettledWithThePresentAmount(t *testing.T) {
 	})
 	harness.Story(t, 1, limitA(quota+"usd"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		time.Sleep(time.Minute)
-		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Do("POST /-/restore?merge=true", backup)
 		nodes[0].Want("POST /v1/settle/"+id+"?tokens=40", `"status":400`)
 		nodes[0].OK("POST /v1/settle/" + id + "?usd=40")
 		time.Sleep(time.Second)
@@ -197,7 +197,7 @@ func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
 		n.Config.WallAhead += 31 * day
 		harness.StartAll(n.Machine)
 		n.OK("POST /v1/take/a/ann")
-		n.Do("POST /-/restore", n.Do("GET /-/backup", ""))
+		n.Do("POST /-/restore?merge=true", n.Do("GET /-/backup", ""))
 		n.ExpectLevel("after the restore", "a", "ann", 99, 0)
 	})
 }

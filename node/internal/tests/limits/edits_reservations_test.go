@@ -57,7 +57,7 @@ func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
 			})
 			harness.Story(t, 1, after, func(_ *memnet.Network, nodes []*harness.Operator) {
 				time.Sleep(time.Minute)
-				nodes[0].Do("POST /-/restore", backup)
+				nodes[0].Do("POST /-/restore?merge=true", backup)
 				settle("restored", nodes[0])
 			})
 		})

@@ -289,7 +289,7 @@ func TestABackupHasTheUsageThatIsSetAside(t *testing.T) {
 		})
 		harness.Story(t, 1, limitA(mistake), func(_ *memnet.Network, nodes []*harness.Operator) {
 			time.Sleep(time.Minute)
-			nodes[0].Do("POST /-/restore", backup)
+			nodes[0].Do("POST /-/restore?merge=true", backup)
 			nodes[0].Restart()
 			nodes[0].Reload(2, limitA("capacity: 0"))
 			nodes[0].ExpectLevel(mistake, "a", "ann", 100, 0)
@@ -363,7 +363,7 @@ func TestARestoreAddsToUsageThatIsSetAside(t *testing.T) {
 	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {
 		nodes[0].OK("POST /v1/take/a/ann?cost=500", "POST /v1/reset/a/ann", "POST /v1/take/a/ann?cost=200")
 		nodes[0].Reload(2, limitA("removed"))
-		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Do("POST /-/restore?merge=true", backup)
 		nodes[0].Reload(3, limitA(settings))
 		nodes[0].ExpectLevel("after the revert", "a", "ann", 700, 0)
 	})
@@ -402,7 +402,6 @@ func TestARestartWithALowerCapacityForgivesTheUsageOfTheDowntime(t *testing.T) {
 				peer.OK("POST /v1/take/a/ann?cost=1000", "POST /v1/take/a/bob?cost=2000", "POST /v1/take/a/cy?cost=30", "POST /v1/charge/a/dan?cost=1020")
 				time.Sleep(time.Second)
 				nodes[0].Config = fixture.WithFile(t, nodes[0].Config, harness.AccountsFile(3, limitA(c.last)))
-				nodes[0].Config.CompatibilityLevel = 2 // it keeps its file from its peers until it has synced
 				nodes[0].Start()
 				time.Sleep(30 * time.Second)                                                           // two sweeps, and one token of refill
 				for key, want := range map[string]float64{"ann": 1, "bob": 1, "cy": 171, "dan": -19} { // dan had this debt before the edit

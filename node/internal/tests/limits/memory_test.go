@@ -17,7 +17,7 @@ import (
 )
 
 const memoryLimits = `limits:
-  - {name: lasting, key: org, capacity: 100, window: lifetime}
+  - {name: lasting, key: org, capacity: 100, window: 3650d}
   - {name: brief, key: org, capacity: 100, refill_rate: 10, ttl: 30s}
   - {name: slow, key: org, capacity: 100, refill_rate: 0.1, ttl: 1h}
   - {name: minute, key: org, capacity: 100, window: minute}

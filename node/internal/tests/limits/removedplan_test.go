@@ -10,14 +10,14 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// These files have compatibility level 2, and lack the plan pro or the plan team of withUnusedPlan.
+// These files lack the plan pro or the plan team of withUnusedPlan.
 var (
 	withUnusedPlan = workingLimits + "  team: {monthly: 70000}\n"
-	withoutTeam    = "compatibility_level: 2\ngossip: {voters: 3}\n" + workingLimits
+	withoutTeam    = "gossip: {voters: 3}\n" + workingLimits
 	withoutPro     = strings.Replace(withoutTeam, "pro:", "team:", 1)
 )
 
-func useLevel2(o *harness.Operator) { o.Config.CompatibilityLevel, o.Config.Voters = 2, 3 }
+func setThreeVoters(o *harness.Operator) { o.Config.Voters = 3 }
 
 func wantReloadError(o *harness.Operator, version int, yaml, want string) {
 	o.T.Helper()
@@ -27,7 +27,7 @@ func wantReloadError(o *harness.Operator, version int, yaml, want string) {
 	}
 }
 
-func TestLevel2RemovesOnlyAPlanWithoutCustomers(t *testing.T) {
+func TestAReloadRemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
 		first := c.nodes[0]
 		wantReloadError(first, 2, withoutPro, "removes the plan pro, which customers still have")
@@ -47,29 +47,29 @@ func TestLevel2RemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 
 func TestARestartOfAllNodesRemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
-		c.restartAll(2, withoutPro, useLevel2)
+		c.restartAll(2, withoutPro, setThreeVoters)
 		c.expect(1, 50000)
 		for _, o := range c.nodes {
 			wantFault(o, proIsInUse)
 		}
-		c.restartAll(2, withoutTeam, useLevel2)
+		c.restartAll(2, withoutTeam, setThreeVoters)
 		c.expect(2, 50000)
 		for _, o := range c.nodes {
 			wantFault(o, "")
 		}
 
 		raised := strings.Replace(withoutTeam, "50000", "60000", 1)
-		c.restartAll(3, raised, useLevel2)
+		c.restartAll(3, raised, setThreeVoters)
 		c.expect(3, 60000)
 	})
 }
 
-func TestLevel2KeepsThePlansOfItsPeersOnANewDisk(t *testing.T) {
+func TestANodeKeepsThePlansOfItsPeersOnANewDisk(t *testing.T) {
 	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
 		last := c.nodes[2]
 		startEmpty := func(yaml string) {
 			stopForFile(last, 2, yaml)
-			useLevel2(last)
+			setThreeVoters(last)
 			last.Config.DataDir = nodetest.Disk(t)
 			last.Start()
 		}

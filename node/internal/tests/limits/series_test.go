@@ -198,7 +198,7 @@ func TestARestoreDuringAKeyEditKeepsUsageFromAfterAnErasure(t *testing.T) {
 		n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2, edited))
 		n.Config.DataDir = nodetest.Disk(n.T)
 		n.Start()
-		n.Do("POST /-/restore", backup)
+		n.Do("POST /-/restore?merge=true", backup)
 		time.Sleep(time.Second)
 		n.Reload(3, limitA("capacity: 100, window: lifetime"))
 		n.ExpectLevel("after the revert", "a", "ann", 40, 0)

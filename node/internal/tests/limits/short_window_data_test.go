@@ -39,7 +39,7 @@ func TestRestoreLeavesShortWindowsAlone(t *testing.T) {
 		for _, offset := range []time.Duration{time.Second, 20 * time.Second, 40 * time.Second} {
 			sleepIntoWindow(offset)
 			nodes[0].OK("POST /v1/take/a/acme?cost=20")
-			api.Do("POST /-/restore", api.Do("GET /-/backup", ""))
+			api.Do("POST /-/restore?merge=true", api.Do("GET /-/backup", ""))
 			nodes[0].WantUsage("org=acme", 20, 0)
 		}
 	})

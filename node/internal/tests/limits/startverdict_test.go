@@ -55,7 +55,6 @@ func TestASingleNodeHasItsVerdictWhenItIsReady(t *testing.T) {
 	harness.Story(t, 1, withUnusedPlan, func(_ *memnet.Network, nodes []*harness.Operator) {
 		o := nodes[0]
 		o.OK(`PUT /-/plans/org=ann {"plan":"pro"}`)
-		o.Config.CompatibilityLevel = 2
 
 		stopForFile(o, 2, withoutPro)
 		o.Start()
@@ -66,18 +65,6 @@ func TestASingleNodeHasItsVerdictWhenItIsReady(t *testing.T) {
 		o.Start()
 		wantVersion(o, 2)
 		wantFault(o, "")
-	})
-}
-
-func TestLevel1StartsWithoutAPlanThatHasCustomers(t *testing.T) {
-	withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
-		last := c.nodes[2]
-		stopForFile(last, 2, withoutPro) // this takes only the limits of the file, not its level
-		last.Start()
-		wantVersion(last, 2)
-		time.Sleep(time.Second)
-		wantVersion(c.nodes[0], 2)
-		wantFault(last, "")
 	})
 }
 
@@ -107,7 +94,7 @@ func TestANodeThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBilledCluster(t, workingLimits, func(c *billedCluster) {
-				c.restartAll(1, workingLimits, useLevel2)
+				c.restartAll(1, workingLimits, setThreeVoters)
 				stopForFile(c.nodes[2], 3, withoutTeam)
 				mustReloadFile(c.nodes[0], 2, withoutTeam+"  team: {monthly: 70000}\n")
 				c.nodes[0].OK(`PUT /-/plans/org=bob {"plan":"team"}`)
@@ -131,7 +118,7 @@ func TestAStartRemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 				last := c.nodes[2]
 				start := func(yaml string) {
 					stopForFile(last, 2, yaml)
-					useLevel2(last)
+					setThreeVoters(last)
 					prepare(last)
 					last.Start()
 					wantVersion(last, 1) // readiness does not wait for the verdict
@@ -149,7 +136,7 @@ func TestAStartRemovesOnlyAPlanWithoutCustomers(t *testing.T) {
 
 func TestAStartThatRemovesNoPlanIsNotDelayed(t *testing.T) {
 	withBilledCluster(t, workingLimits, func(c *billedCluster) {
-		c.restartAll(1, workingLimits, useLevel2)
+		c.restartAll(1, workingLimits, setThreeVoters)
 		time.Sleep(5 * time.Second)
 		stopForFile(c.nodes[2], 2, withUnusedPlan)
 		c.nodes[2].Start()
@@ -161,7 +148,7 @@ func TestAStartThatRemovesNoPlanIsNotDelayed(t *testing.T) {
 
 func TestAVerdictWaitsForAMajority(t *testing.T) {
 	harness.LongStory(t)
-	raised := "compatibility_level: 2\ngossip: {voters: 3}\n" + strings.Replace(withUnusedPlan, "70000", "80000", 1)
+	raised := "gossip: {voters: 3}\n" + strings.Replace(withUnusedPlan, "70000", "80000", 1)
 	for name, s := range map[string]struct {
 		meanwhile func(majority, cutOff *harness.Operator)
 		version   uint64
@@ -178,7 +165,7 @@ func TestAVerdictWaitsForAMajority(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBilledCluster(t, withUnusedPlan, func(c *billedCluster) {
-				c.restartAll(1, withUnusedPlan, useLevel2)
+				c.restartAll(1, withUnusedPlan, setThreeVoters)
 				time.Sleep(5 * time.Second)
 				stopForFile(c.nodes[2], 2, withoutTeam)
 				last, heal := c.startCutOff()
@@ -199,7 +186,7 @@ func TestAMinorityThatWasDownSpreadsNoRevertOfAPlanInUse(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 5, workingLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		c := &billedCluster{nodes: nodes}
-		c.restartAll(1, workingLimits, func(o *harness.Operator) { o.Config.CompatibilityLevel, o.Config.Voters = 2, 5 })
+		c.restartAll(1, workingLimits, func(o *harness.Operator) { o.Config.Voters = 5 })
 		time.Sleep(5 * time.Second)
 		first, minority := nodes[0], nodes[3:]
 		cut := func(isCut bool) {
@@ -237,7 +224,7 @@ func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
 		emptied, informed, stale := nodes[0], nodes[1], nodes[2]
 		for _, o := range nodes {
 			nodetest.SetVoters(o.Node, 3)
-			o.Config.CompatibilityLevel, o.Config.Voters = 2, 3
+			o.Config.Voters = 3
 		}
 		time.Sleep(10 * time.Second)
 		stopForFile(stale, 2, strict(withoutTeam))
@@ -277,7 +264,7 @@ func TestNewLimitsReachTheSurvivorsOfALostMajority(t *testing.T) {
 			harness.Story(t, 5, workingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 				for _, o := range nodes {
 					nodetest.SetVoters(o.Node, 5)
-					o.Config.CompatibilityLevel, o.Config.Voters = 2, 5
+					o.Config.Voters = 5
 				}
 				time.Sleep(5 * time.Second)
 				harness.Kill(nodes[2].Machine, nodes[3].Machine, nodes[4].Machine)

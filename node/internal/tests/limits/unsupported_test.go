@@ -8,11 +8,14 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
+// Earlier releases have stored such limits for files with an invalid value.
 func TestResponseToAnInvalidMeasureNamesTheLikelyCause(t *testing.T) {
-	for setting, text := range map[string]string{"counts": "refill_rate: 1, counts: to kens", "in_flight": "in_flight: ture"} {
-		s := harness.IdleServer(t, fixture.WithFile(t, fixture.Config(t), "limits: [{name: api, capacity: 1, "+text+"}]"))
+	for setting, text := range map[string]string{"counts": "counts", "in_flight": "in_flight=invalid"} {
+		c := fixture.WithFile(t, fixture.Config(t), "limits: [{name: api, capacity: 1, refill_rate: 1}]")
+		c.Limits[0].UnknownWords = text
+		s := harness.IdleServer(t, c)
 		_, err := s.Node.Take("api", "ann", 1)
-		if want := "a mistake in its " + setting + " setting: run openclaw-edge check --strict"; err == nil || !strings.Contains(err.Error(), want) {
+		if want := "a mistake in its " + setting + " setting: correct the config file"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}

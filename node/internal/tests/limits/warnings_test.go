@@ -30,9 +30,13 @@ var dataWarning = regexp.MustCompile(`config: (?:limit|plan|no limit is keyed by
 // wantWarnings applies the edit, and checks which limits, keys and plans the node warns about.
 func wantWarnings(n *harness.Operator, how, want string) {
 	n.T.Helper()
-	if how == "reload" {
+	switch how {
+	case "reload":
 		n.Reload(2, afterEdit)
-	} else {
+	case "restart that keeps the plan": // which does not wait for the customers of its peers
+		n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2, afterEdit+"\nplans: {pro: {}}"))
+		n.Restart()
+	default:
 		n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2, afterEdit))
 		n.Restart()
 	}
@@ -60,6 +64,9 @@ func TestAnEditWarnsOnlyAboutExistingData(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, how := range []string{"reload", "restart"} {
+				if c.name == "plan" && how == "restart" {
+					continue // a start rejects that edit
+				}
 				harness.Story(t, 1, beforeEdit, func(_ *memnet.Network, nodes []*harness.Operator) {
 					nodes[0].OK(c.request)
 					if c.name == "lockout" {
@@ -77,7 +84,7 @@ func TestAnEditWarnsAboutDataThatPeersMayHave(t *testing.T) {
 	for _, c := range []struct {
 		how, want string
 		cut       bool
-	}{{"reload", "quota", false}, {"reload", allSubjects, true}, {"restart", allSubjects, false}} {
+	}{{"reload", "quota", false}, {"reload", allSubjects, true}, {"restart that keeps the plan", "login quota seats site org", false}} {
 		harness.Story(t, 3, beforeEdit, func(net *memnet.Network, nodes []*harness.Operator) {
 			harness.Partition(net, c.cut, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			nodes[2].OK("POST /v1/take/quota/ann")

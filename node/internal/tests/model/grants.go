@@ -44,6 +44,21 @@ func (m *Model) Grants() []GrantID {
 	})
 }
 
+// RejectsTopUp reports whether nodes reject a new grant, because its quota is a lifetime quota with
+// an allowance by default, in any plan, or for this customer.
+func (m *Model) RejectsTopUp(id BucketID) bool {
+	l := m.Config.Limit(id.Limit)
+	hasAllowance := l.Size.isAllowance() || m.SizeOf(m.Bucket(id)).isAllowance()
+	for _, sizes := range m.Config.Plans {
+		if size, ok := sizes[l.Name]; ok && l.Size.with(size).isAllowance() {
+			hasAllowance = true
+		}
+	}
+	return l.Window == "lifetime" && hasAllowance
+}
+
+func (s Size) isAllowance() bool { return s.Capacity != 0 && s.Capacity != Unlimited }
+
 // TopUp records a grant that a node has accepted. An id counts once. If both sides of a partition
 // have accepted it, the larger amount wins.
 func (m *Model) TopUp(id GrantID, tokens int64) {

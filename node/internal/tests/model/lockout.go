@@ -47,12 +47,21 @@ func (m *Model) Reset(r Request) {
 	}
 }
 
-// keepsPurchase reports whether the reset of a group leaves a quota's usage alone. It does so for a
-// lifetime quota whose only tokens are top-ups.
+// keepsPurchase reports whether the reset of a group leaves a quota's usage alone.
 func (m *Model) keepsPurchase(r Request, l Limit) bool {
+	return l.Name != r.Target && m.isPrepaid(r, l)
+}
+
+// RejectsReset reports whether nodes reject a reset, because it names a prepaid balance.
+func (m *Model) RejectsReset(r Request) bool {
+	l := m.Config.Limit(r.Target)
+	return l != nil && m.isPrepaid(r, *l)
+}
+
+// isPrepaid reports whether l is a lifetime quota in which the key's only tokens are top-ups.
+func (m *Model) isPrepaid(r Request, l Limit) bool {
 	b := m.Lookup(l, r.Keys)
-	hasAllowance := m.SizeOf(b).Capacity != 0 && m.SizeOf(b).Capacity != Unlimited
-	return l.Name != r.Target && l.Window == "lifetime" && !hasAllowance && m.ToppedUp(b) > 0
+	return l.Window == "lifetime" && !m.SizeOf(b).isAllowance() && m.ToppedUp(b) > 0
 }
 
 // EndLockout is a reset that keeps the usage, and the count of earlier lockouts.

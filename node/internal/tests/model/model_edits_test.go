@@ -165,7 +165,7 @@ func (w *world) use(g *generator, limit string) {
 	}
 	c := g.newCall(limit, limits)
 	id := model.GrantID{Bucket: w.model.Lookup(limits[0], c.Keys).BucketID}
-	if isQuota(limit, limits) && g.percent(40) {
+	if isQuota(limit, limits) && g.percent(40) && !w.model.RejectsTopUp(id.Bucket) {
 		var got api.ToppedUp
 		w.decodeOK(w.sendTopUp(w.callOf(w.model.Bucket(id.Bucket)), "", 5), &got)
 		id.ID = got.ID
@@ -205,8 +205,9 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 	before, change := w.model.Clone(), describeEdit(w.model.Config, cfg)
 	w.version++
 	file := configFile(cfg, w.version)
+	removesPlan := slices.ContainsFunc(sortedKeys(w.model.Config.Plans), func(plan string) bool { _, ok := cfg.Plans[plan]; return !ok })
 	switch n := g.IntN(10); {
-	case n < 8:
+	case n < 8 || removesPlan: // a start would keep a plan that has customers, and Replace does not
 		w.logf("reload all nodes with %s", change)
 		w.check(w.cluster.configure(file))
 		w.model.Reload(cfg)

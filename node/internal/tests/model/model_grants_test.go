@@ -62,6 +62,10 @@ func topUp(w *world, g *generator) {
 		w.expectStatus(rec, http.StatusConflict)
 		return
 	}
+	if !again && w.model.RejectsTopUp(id.Bucket) {
+		w.expectStatus(rec, http.StatusBadRequest)
+		return
+	}
 	var got api.ToppedUp
 	w.decodeOK(rec, &got)
 	if got.Idempotent != (id.ID != "") {

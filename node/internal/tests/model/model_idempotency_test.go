@@ -93,7 +93,9 @@ func refundAfterReset(w *world, g *generator) {
 	for _, name := range sortedKeys(k.spent) {
 		c := w.callOf(w.model.Lookup(*w.model.Config.Limit(name), k.call.Keys))
 		c.makePositional()
-		w.expectCleared(c.url("reset", w.newKeyParam()), w.model.ResetWithKey(c.Request), false)
+		if !w.rejectsReset(c) {
+			w.expectCleared(c.url("reset", w.newKeyParam()), w.model.ResetWithKey(c.Request), false)
+		}
 	}
 	w.betweenOperations()
 	w.refund(k)
@@ -116,7 +118,7 @@ func refundWithoutKey(w *world, g *generator) {
 // node after a new take, which must not be cleared.
 func resetWithKey(w *world, g *generator) {
 	c, ok := w.resetCall(g)
-	if !ok {
+	if !ok || w.rejectsReset(c) {
 		return
 	}
 	url, want := c.url("reset", w.newKeyParam()), w.model.ResetWithKey(c.Request)

@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"time"
 
@@ -25,8 +26,17 @@ func (w *world) resetCall(g *generator) (c call, ok bool) {
 	return c, ok
 }
 
+// rejectsReset reports whether the model rejects a reset, and if so, checks that the node does too.
+func (w *world) rejectsReset(c call) bool {
+	if !w.model.RejectsReset(c.Request) {
+		return false
+	}
+	w.expectStatus(w.send("POST", c.url("reset"), ""), http.StatusBadRequest)
+	return true
+}
+
 func reset(w *world, g *generator) {
-	if c, ok := w.resetCall(g); ok {
+	if c, ok := w.resetCall(g); ok && !w.rejectsReset(c) {
 		w.reset(g, c)
 		w.model.Reset(c.Request)
 	}
@@ -52,6 +62,9 @@ func resetReserved(w *world, g *generator) {
 	c.Size = nil
 	if len(c.Keys) == 0 {
 		c.makePositional()
+	}
+	if w.rejectsReset(c) {
+		return
 	}
 	w.reset(g, c)
 	w.model.Reset(c.Request)
@@ -82,7 +95,7 @@ func (w *world) reset(g *generator, c call) {
 // them. The resets count once, and none of them cancels the take.
 func raceResets(w *world, g *generator) {
 	c, ok := w.resetCall(g)
-	if !ok || len(w.cluster.members) == 1 {
+	if !ok || len(w.cluster.members) == 1 || w.rejectsReset(c) {
 		return
 	}
 	w.logf("the next requests reach all nodes at the same moment")

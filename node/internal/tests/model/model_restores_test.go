@@ -26,7 +26,7 @@ func (w *world) backUp() backup {
 func (w *world) restore(g *generator, b backup) {
 	w.at = g.IntN(3) % len(w.cluster.members)
 	w.logf("POST /-/restore with the backup of %s", b.state.Now.UTC().Format("15:04:05.0"))
-	w.decodeOK(w.serveAsOperator(newRequest("POST", "/-/restore", b.file)), new(any))
+	w.decodeOK(w.serveAsOperator(newRequest("POST", "/-/restore?merge=true", b.file)), new(any))
 }
 
 // restoreFreshBackup makes a backup on the current node, and restores it on any node. That must
@@ -119,8 +119,9 @@ func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 		for range 1 + g.IntN(3) {
 			other.useQuota(g, c)
 		}
-		if g.percent(30) {
-			id, tokens := model.GrantID{Bucket: other.model.Lookup(c.limits[0], c.Keys).BucketID, ID: fmt.Sprint("other-", g.Uint32())}, 1+g.amount()
+		bucket := other.model.Lookup(c.limits[0], c.Keys).BucketID
+		if g.percent(30) && !other.model.RejectsTopUp(bucket) {
+			id, tokens := model.GrantID{Bucket: bucket, ID: fmt.Sprint("other-", g.Uint32())}, 1+g.amount()
 			plain := c
 			plain.Amounts = nil
 			other.expectStatus(other.sendTopUp(plain, id.ID, tokens), http.StatusOK)
@@ -138,8 +139,10 @@ func (w *world) useQuota(g *generator, c call) {
 	switch g.IntN(5) {
 	case 0:
 		c.Amounts = nil
-		w.httpReset(c)
-		w.model.Reset(c.Request)
+		if !w.rejectsReset(c) {
+			w.httpReset(c)
+			w.model.Reset(c.Request)
+		}
 	case 1:
 		w.credit(c, w.at)
 	default:

@@ -91,7 +91,7 @@ func writeInPartition(w *world, g *generator) {
 
 func (w *world) topUpOnBothSides(g *generator, sides []int) {
 	c, id, ok := w.pickGrant(g, 0)
-	if _, known := w.model.Grant(id); !ok || known {
+	if _, known := w.model.Grant(id); !ok || known || w.model.RejectsTopUp(id.Bucket) {
 		return
 	}
 	tokens := 1 + g.amount()

@@ -75,9 +75,9 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 					}
 				}
 				before := harness.PartsOf(ms[0].Node).Refill().Reading(0)
-				harness.NewOperator(ms[0]).Do("POST /-/restore", file)
+				harness.NewOperator(ms[0]).Do("POST /-/restore?merge=true", file)
 				check("after the restore", ms[0])
-				harness.NewOperator(ms[0]).Do("POST /-/restore", file)
+				harness.NewOperator(ms[0]).Do("POST /-/restore?merge=true", file)
 				check("after a second restore", ms[0])
 				time.Sleep(3 * time.Second)
 				check("on a peer", ms[1])
@@ -97,7 +97,7 @@ func TestRestoreIsStoredBeforeItIsAcknowledged(t *testing.T) {
 		file := harness.NewOperator(source).Do("GET /-/backup", "")
 		source.Stop()
 		m := harness.StartCluster(t, net, 1, func(c *config.Config) { fixture.WithBillingLimits(t, c) })[0]
-		harness.NewOperator(m).Do("POST /-/restore", file)
+		harness.NewOperator(m).Do("POST /-/restore?merge=true", file)
 		harness.Kill(m)
 		m.Start()
 		if used := usedOf(harness.NewOperator(m), "org=acme"); used != 30 {
@@ -125,7 +125,7 @@ func TestRestoreKeepsWhatHappenedSinceTheBackup(t *testing.T) {
 		o = harness.NewOperator(m)
 		state := func() string { return o.Do("GET /v1/usage?org=acme", "") + o.Do("GET /v1/usage?org=gone", "") }
 		want := state()
-		o.Do("POST /-/restore", file)
+		o.Do("POST /-/restore?merge=true", file)
 		time.Sleep(5 * time.Second)
 		if got := state(); got != want || usedOf(o, "org=acme") != 600 || usedOf(o, "org=gone") != 0 {
 			t.Errorf("got:\n%swant:\n%s", got, want)
@@ -174,8 +174,8 @@ func TestErasureAlsoHoldsInAYoungerCluster(t *testing.T) {
 			c.Cluster, c.WallAhead = "other", time.Hour
 		})[0]
 		o = harness.NewOperator(m)
-		o.Do("POST /-/restore", recent)
-		o.Do("POST /-/restore", old)
+		o.Do("POST /-/restore?merge=true", recent)
+		o.Do("POST /-/restore?merge=true", old)
 		time.Sleep(time.Minute)
 		if gone, back := usedOf(o, "org=gone"), usedOf(o, "org=back"); gone != 0 || back != 4 {
 			t.Errorf("used: %v and %v, want 0 and the 4 since the erasure", gone, back)
@@ -278,11 +278,11 @@ func TestABackupWithALargeCreditReturnsToItsOrigin(t *testing.T) {
 		origin, other := nodes[0], others[0]
 		defer other.Stop()
 		origin.OK("POST /v1/charge/quota/ann?cost=5300")
-		other.Do("POST /-/restore", origin.Do("GET /-/backup", ""))
+		other.Do("POST /-/restore?merge=true", origin.Do("GET /-/backup", ""))
 		other.OK("POST /v1/credit/quota/ann?tokens=5000")
 		origin.OK("POST /v1/charge/quota/ann?cost=40")
 		time.Sleep(5 * time.Second)
-		origin.Do("POST /-/restore", other.Do("GET /-/backup", ""))
+		origin.Do("POST /-/restore?merge=true", other.Do("GET /-/backup", ""))
 		origin.WantUsage("org=ann", 340, 0)
 	})
 }

@@ -36,7 +36,7 @@ func move(t *testing.T, settings string, story func(old *harness.Operator, nodes
 func restore(file string, nodes ...*harness.Operator) {
 	time.Sleep(time.Second)
 	for _, o := range nodes {
-		o.Do("POST /-/restore", file)
+		o.Do("POST /-/restore?merge=true", file)
 	}
 	time.Sleep(time.Second)
 }

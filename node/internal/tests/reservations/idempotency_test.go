@@ -268,7 +268,7 @@ func TestCallsContinueInAClusterWithAnotherName(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		defer o.Stop()
 		o.OK(credit) // sent before the restore, so this credit finds no usage to give back
-		o.Do("POST /-/restore", file)
+		o.Do("POST /-/restore?merge=true", file)
 		o.OK("POST /v1/settle/" + id + "?tokens=4")
 		time.Sleep(5 * time.Second)
 		o.Want("GET /v1/buckets/quota/ann", `"used":94,`)

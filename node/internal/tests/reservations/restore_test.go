@@ -36,7 +36,7 @@ groups: {chat: [quota, strict, slow]}`
 			}
 			restore := func(m *harness.Machine, file string, used float64) {
 				t.Helper()
-				harness.NewOperator(m).Do("POST /-/restore", file)
+				harness.NewOperator(m).Do("POST /-/restore?merge=true", file)
 				time.Sleep(12 * time.Second)
 				for _, name := range []string{"quota", "strict", "slow"} {
 					m.ExpectLevel(name+" after "+age.String(), name, "ann", 9000-used, 1)
@@ -81,7 +81,7 @@ func TestALaterBackupReplacesAnEstimateByItsSettlement(t *testing.T) {
 					harness.RestartAfter(ages[i], target...)
 					o = harness.NewOperator(target[0])
 					for range 2 {
-						o.Do("POST /-/restore", files[i])
+						o.Do("POST /-/restore?merge=true", files[i])
 						time.Sleep(15 * time.Second)
 						o.WantUsage("org=ann", want, 0)
 					}
@@ -118,7 +118,7 @@ func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
 		caller.Wait()
 		o.Stop()
 		nodes, _ = harness.Operators(t, net, 1, exactLimits)
-		nodes[0].Do("POST /-/restore", file)
+		nodes[0].Do("POST /-/restore?merge=true", file)
 		time.Sleep(15 * time.Second)
 		nodes[0].WantUsage("org=ann", 3000, 0)
 		nodes[0].Stop()
@@ -172,7 +172,7 @@ func TestAResetAffectsOnlyTheEstimatesThatWereRestoredBeforeIt(t *testing.T) {
 						case "backup":
 							file = origin.Do("GET /-/backup", "")
 						case "restore":
-							o.Do("POST /-/restore", file)
+							o.Do("POST /-/restore?merge=true", file)
 						case "settle":
 							o.OK("POST /v1/settle/" + id + "?used=20")
 						case "renew":

@@ -300,7 +300,7 @@ func TestARestoreAddsEachTakeOnce(t *testing.T) {
 		s.at(20 * second)
 		s.take(1)
 		later := s.next().Do("GET /-/backup", "")
-		s.next().Do("POST /-/restore", first)
+		s.next().Do("POST /-/restore?merge=true", first)
 		s.used(25*second, 6)
 
 		fresh, machines := harness.Operators(s.T, memnet.New(2), 1, fmt.Sprintf(limits, s.strict))
@@ -310,7 +310,7 @@ func TestARestoreAddsEachTakeOnce(t *testing.T) {
 		s.take(1)
 		for _, backup := range []string{first, first, later, first, later} {
 			time.Sleep(second)
-			s.next().Do("POST /-/restore", backup)
+			s.next().Do("POST /-/restore?merge=true", backup)
 		}
 		s.used(59*second, 7)
 		s.used(62*second, 4)

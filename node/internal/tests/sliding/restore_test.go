@@ -63,7 +63,7 @@ func playRestore(steps []string, net *memnet.Network, origin []*harness.Operator
 		case "backup":
 			file = o.Do("GET /-/backup", "")
 		case "restore":
-			o.Do("POST /-/restore", file)
+			o.Do("POST /-/restore?merge=true", file)
 			restored = o
 		case "settle":
 			o.OK("POST /v1/settle/" + id + "?used=20")

@@ -221,7 +221,7 @@ func TestTheEstimateOfARestoreIsCloseToTheHeapThatItAdds(t *testing.T) {
 			withNode(t, 256, func(o *harness.Operator) {
 				o.Server()
 				before := heap()
-				o.Do("POST /-/restore", file)
+				o.Do("POST /-/restore?merge=true", file)
 				added := (heap() - before) >> 20
 				t.Logf("a backup of %d kB adds %d MiB, and the estimate is %d MiB", len(file)/1000, added, estimate)
 				if estimate < added*4/5 || estimate > added*3/2 {

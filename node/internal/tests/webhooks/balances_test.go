@@ -165,7 +165,7 @@ func TestAPurchaseAfterADowngradeRearmsTheThresholds(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, c := range []struct{ settings, used, event string }{
 		{"window: month, warn_at: 80%", "850", "warning acme 850/%d 0.8"},
-		{"window: lifetime, strict: true", "1000", "exhausted acme 1000/%d"},
+		{"window: 3650d, strict: true", "1000", "exhausted acme 1000/%d"},
 	} {
 		const limits = "limits: [{name: quota, key: org, capacity: %d, %s}]\n"
 		play(t, 3, fmt.Sprintf(limits, 1000, c.settings), nil, func(w *world) {

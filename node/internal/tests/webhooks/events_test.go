@@ -20,7 +20,7 @@ func beforeMidnight(by time.Duration) func(*config.Config) {
 }
 
 func TestThresholdsFollowResetsTopUpsAndErasures(t *testing.T) {
-	for _, limit := range []string{monthly, strings.Replace(monthly, "window: month", "window: lifetime, strict: true", 1)} {
+	for _, limit := range []string{monthly, strings.Replace(monthly, "window: month", "window: 3650d, strict: true", 1)} {
 		play(t, 1, limit, nil, func(w *world) {
 			n := w.nodes[0]
 			n.MustTake("quota", "acme", 80)

@@ -1,5 +1,5 @@
 version: 1
-compatibility_level: 1
+compatibility_level: 2
 keys: {org: {header: X-Org}, user: {header: X-User}, net: {ip: true, ipv4_prefix: 24}}
 limits:
   - {name: per-user, capacity: 100, refill_rate: 1/h, warn_at: 50%, backup: {capacity: 1, refill_rate: 1/h}}
@@ -8,7 +8,6 @@ limits:
   - {name: burst, capacity: 5, refill_rate: 1/h, key: user}
   - {name: pair, capacity: 5, refill_rate: 1/h, key: [org, user]}
   - {name: address, capacity: 5, refill_rate: 1/h, key: ip}
-  - {name: later, capacity: 5, window: day, counts: {input: 1, output: 4}}
   - {name: five, capacity: 100, window: 5h, key: org, warn_at: [50%, 80%]}
   - {name: billing, capacity: 100, window: month, starts: 17, key: org}
   - {name: tokens, capacity: 10000, window: lifetime, key: org, counts: tokens}

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/testnet/local"
 )
 
-const leveledConfig = `
+const lifetimeConfig = `
 keys: {org: {header: X-Org}}
 limits:
   - {name: trial, key: org, capacity: 100, window: lifetime}
@@ -22,14 +22,13 @@ limits:
 plans: {pro: {monthly: 1000}, staff: {credits: unlimited}}
 `
 
-func TestLevel2OffersOnlyValidActions(t *testing.T) {
+func TestThePageOffersOnlyValidActions(t *testing.T) {
 	b := chromium.Open(t)
-	file, _, err := config.Parse("edge.yaml", []byte(leveledConfig))
+	file, _, err := config.Parse("edge.yaml", []byte(lifetimeConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 1}}, Limits: file.Limits,
-		Tune: func(c *config.Config) { c.CompatibilityLevel = 2 }})
+	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 1}}, Limits: file.Limits})
 	d := desk{b, t, w.Machines()}
 	button := func(limit, action string) string {
 		return fmt.Sprintf(`[data-usage=%q] [data-action=%q]`, limit, action)

@@ -1,18 +1,16 @@
 package billing
 
 import (
-	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-const leveledLimits = `limits:
+const rejectingLimits = `limits:
   - {name: trial, key: org, capacity: 100, window: lifetime}
   - {name: monthly, key: org, capacity: 0, window: lifetime, strict: true}
   - {name: credits, key: org, capacity: 0, window: lifetime, strict: true, lockout: 1h}
@@ -54,37 +52,19 @@ func denied(o *harness.Operator) string {
 	return "200 "
 }
 
-// withLevels starts one node for each compatibility level.
-func withLevels(t *testing.T, levels []int, play func(nodes []*harness.Operator)) {
-	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
-		var nodes []*harness.Operator
-		started := 0
-		machines := harness.StartCluster(t, net, len(levels), func(c *config.Config) {
-			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, leveledLimits))
-			c.CompatibilityLevel = levels[started]
-			c.Voters = len(levels)
-			started++
-		})
-		defer harness.StopAll(machines...)
-		for _, m := range machines {
-			nodes = append(nodes, harness.NewOperator(m))
+// withoutAllowances runs steps while monthly has no allowance in any plan.
+func withoutAllowances(steps ...step) step {
+	return func(o *harness.Operator) string {
+		o.Reload(2, strings.Replace(rejectingLimits, "monthly: 500", "monthly: 0", 1))
+		defer o.Reload(3, rejectingLimits)
+		for _, do := range steps {
+			wantMatch(o, do(o), "^200 ")
 		}
-		time.Sleep(5 * time.Second)
-		play(nodes)
-	})
-}
-
-// setLevel reloads a node's config with another compatibility level.
-func setLevel(o *harness.Operator, level int) {
-	o.T.Helper()
-	path := o.T.TempDir() + "/edge.yaml"
-	fixture.WriteFile(o.T, path, harness.AccountsFile(1, fmt.Sprintf("compatibility_level: %d\n%s", level, leveledLimits)))
-	if _, err := harness.PartsOf(o.Node).ReloadFrom(path, false); err != nil {
-		o.T.Fatal(err)
+		return "200 "
 	}
 }
 
-func TestLevel2RejectsMistakenOperations(t *testing.T) {
+func TestMistakenOperationsAreRejected(t *testing.T) {
 	const (
 		separateQuota = "top up a separate quota"
 		revokeInstead = "^400 .*top it up or revoke a top-up"
@@ -94,49 +74,51 @@ func TestLevel2RejectsMistakenOperations(t *testing.T) {
 	)
 	buy, spend := send("POST /v1/topup/credits/acme?tokens=50", "pay-1"), send("POST /v1/take/credits/acme?cost=40")
 	gift, useDaily := send("POST /v1/topup/monthly/acme?tokens=5", "gift-1"), send("POST /v1/take/daily/acme?cost=7")
+	earlierGift := withoutAllowances(gift)
 	override := func(capacity string) step {
 		return send(`PUT /-/plans/org=acme {"overrides":{"credits":` + capacity + `}}`)
 	}
 	invoice := send("POST /v1/reset/credits/acme?idempotency_key=invoice-1")
 	blockWide := send("PUT /-/plans/ip=203.0.113.0%2F2" + block)
+	blockExact := send("PUT /-/plans/ip=192.0.0.0%2F2" + block)
 	for _, c := range []struct {
 		name     string
-		before   []step // at level 1
+		before   []step
 		do       step
-		accepted string // matches a 200 response, at both levels unless rejected is set
-		rejected string // matches the response at level 2
+		accepted string // matches a 200 response
+		rejected string // if set, it matches the response instead
 	}{
-		{"top-up of a default allowance", nil, send("POST /v1/topup/trial/acme?tokens=5"), `"remaining":105`, "^400 .*by default.*" + separateQuota},
-		{"top-up of another plan's allowance", nil, gift, `"remaining":5`, "^400 .*in the plan pro.*" + separateQuota},
-		{"top-up of an override", []step{override("10")}, buy, `"remaining":60`, "^400 .*override.*" + separateQuota},
+		{"top-up of a default allowance", nil, send("POST /v1/topup/trial/acme?tokens=5"), "", "^400 .*by default.*" + separateQuota},
+		{"top-up of another plan's allowance", nil, gift, "", "^400 .*in the plan pro.*" + separateQuota},
+		{"top-up of an override", []step{override("10")}, buy, "", "^400 .*override.*" + separateQuota},
 		{"top-up in Go", nil, embedded(func(o *harness.Operator) error { return o.TopUp(o.Find("trial"), "acme", 5) }), "", separateQuota},
 		{"second top-up of credits", []step{buy}, send("POST /v1/topup/credits/acme?tokens=5"), `"remaining":55`, ""},
 		{"top-up beside another customer's override", []step{override("10")}, send("POST /v1/topup/credits/bob?tokens=5"), `"remaining":5`, ""},
 		{"top-up of an unlimited override", []step{override(`"unlimited"`)}, buy, "", ""},
 		{"top-up of an unlimited default", nil, send("POST /v1/topup/metered/acme?tokens=5"), "", ""},
 		{"top-up that ends with the day", nil, send("POST /v1/topup/daily/acme?tokens=5"), `"remaining":105`, ""},
-		{"retry of an earlier top-up", []step{gift}, gift, `"again":true`, ""},
-		{"revocation of an earlier top-up", []step{gift}, send("DELETE /v1/topup/monthly/acme?id=gift-1"), `"revoked":true`, ""},
+		{"retry of an earlier top-up", []step{earlierGift}, gift, `"again":true`, ""},
+		{"revocation of an earlier top-up", []step{earlierGift}, send("DELETE /v1/topup/monthly/acme?id=gift-1"), `"revoked":true`, ""},
 
-		{"reset of credits", []step{buy, spend}, send("POST /v1/reset/credits/acme"), `"restored_top_ups":40`, revokeInstead},
+		{"reset of credits", []step{buy, spend}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
 		{"reset of credits while they are unlimited", []step{buy, spend, override(`"unlimited"`)}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
-		{"reset of credits with a key", []step{buy, spend}, invoice, `"cleared":40`, revokeInstead},
+		{"reset of credits with a key", []step{buy, spend}, invoice, "", revokeInstead},
 		{"reset of credits in Go", []step{buy, spend}, embedded(func(o *harness.Operator) error { return o.Reset("credits", "acme") }), "", revokeInstead},
-		{"retry of an earlier reset", []step{buy, spend, invoice, spend}, invoice, `"tokens":10,.*"cleared":40.*"again":true`, ""},
+		{"retry of an earlier reset", []step{override("40"), spend, invoice, override("0"), buy, spend}, invoice, `"tokens":10,.*"cleared":40.*"again":true`, ""},
 		{"reset of a group", []step{buy, spend}, send("POST /v1/reset/all/acme"), `"skipped":\["credits"\]`, ""},
 		{"reset of a lockout", []step{buy, spend}, send("POST /v1/reset/credits/acme?only=lockout", "forwarded"), `"tokens":10,`, ""},
 		{"reset without top-ups", nil, send("POST /v1/reset/credits/acme"), "", ""},
-		{"reset of an allowance with top-ups", []step{gift, send("PUT /-/plans/org=acme?plan=pro")}, send("POST /v1/reset/monthly/acme"), "", ""},
+		{"reset of an allowance with top-ups", []step{earlierGift, send("PUT /-/plans/org=acme?plan=pro")}, send("POST /v1/reset/monthly/acme"), "", ""},
 		{"credit to credits", []step{buy, spend}, send("POST /v1/credit/credits/acme?tokens=5", "credit-1"), `"remaining":15`, ""},
 		{"erasure", []step{buy, spend}, send("POST /-/erase/org=acme"), "", ""},
 
-		{"header on a quota", []step{useDaily}, send("POST /v1/reset/daily/acme", "invoice-1"), `"tokens":100`, useParameter},
-		{"header on a group with a quota", []step{useDaily}, send("POST /v1/reset/all/acme", "invoice-1"), `"tokens":100`, useParameter},
+		{"header on a quota", []step{useDaily}, send("POST /v1/reset/daily/acme", "invoice-1"), "", useParameter},
+		{"header on a group with a quota", []step{useDaily}, send("POST /v1/reset/all/acme", "invoice-1"), "", useParameter},
 		{"header and parameter", []step{useDaily}, send("POST /v1/reset/daily/acme?idempotency_key=invoice-1", "forwarded"), `"cleared":7`, ""},
 		{"header on a token bucket", nil, send("POST /v1/reset/login/192.0.2.1", "forwarded"), "", ""},
 		{"header on a take", nil, send("POST /v1/take/daily/acme", "forwarded"), "", ""},
 
-		{"restore over usage", []step{useDaily}, restore(""), `"buckets":1`, addMerge},
+		{"restore over usage", []step{useDaily}, restore(""), "", addMerge},
 		{"restore over a customer", []step{override("10")}, restore("?merge=false"), "", addMerge},
 		{"restore over a top-up", []step{send("POST /v1/topup/daily/acme?tokens=5")}, restore(""), "", addMerge},
 		{"restore over yesterday's usage", []step{useDaily, nextDay}, restore(""), "", addMerge},
@@ -145,34 +127,32 @@ func TestLevel2RejectsMistakenOperations(t *testing.T) {
 		{"restore after a denied take", []step{denied}, restore(""), "", ""},
 		{"restore into an empty cluster", []step{send("GET /v1/buckets/credits/acme")}, restore(""), "", ""},
 
-		{"block with host bits", nil, blockWide, `"ip=192.0.0.0/2"`, "^400 .*correct the length, or write 192.0.0.0/2"},
-		{"override with host bits", nil, send(`PUT /-/plans/ip=2001:db8::1%2F64 {"overrides":{"login":9}}`), `"ip=2001:db8::/64"`, "^400 .*write 2001:db8::/64"},
-		{"import with host bits", nil, send("POST /-/plans ip,blocked\n192.0.2.1,abuse\n203.0.113.0/2,abuse\n"), `"customers":2`, "^400 .*line 3: .*correct the length"},
-		{"unblock with host bits", []step{blockWide}, send(`PUT /-/plans/ip=203.0.113.0%2F2 {"blocked":""}`), "", ""},
-		{"removal with host bits", []step{blockWide}, send("DELETE /-/plans/ip=203.0.113.0%2F2"), "", ""},
+		{"block with host bits", nil, blockWide, "", "^400 .*correct the length, or write 192.0.0.0/2"},
+		{"override with host bits", nil, send(`PUT /-/plans/ip=2001:db8::1%2F64 {"overrides":{"login":9}}`), "", "^400 .*write 2001:db8::/64"},
+		{"import with host bits", nil, send("POST /-/plans ip,blocked\n192.0.2.1,abuse\n203.0.113.0/2,abuse\n"), "", "^400 .*line 3: .*correct the length"},
+		{"unblock with host bits", []step{blockExact}, send(`PUT /-/plans/ip=203.0.113.0%2F2 {"blocked":""}`), "", ""},
+		{"removal with host bits", []step{blockExact}, send("DELETE /-/plans/ip=203.0.113.0%2F2"), "", ""},
 		{"block of a network", nil, send("PUT /-/plans/ip=203.0.113.0%2F24" + block), "", ""},
 		{"block of an IPv6 address", nil, send("PUT /-/plans/ip=2001:db8::1" + block), "", ""},
 		{"block of a key that is no address", nil, send("PUT /-/plans/user=203.0.113.0%2F2" + block), "", ""},
 	} {
-		for level := 1; level <= 2; level++ {
-			t.Run(fmt.Sprintf("%s/level %d", c.name, level), func(t *testing.T) {
-				withLevels(t, []int{1}, func(nodes []*harness.Operator) {
-					o := nodes[0]
-					for _, prepare := range c.before {
-						wantMatch(o, prepare(o), "^200 ")
-					}
-					setLevel(o, level)
-					if level == 1 || c.rejected == "" {
-						wantMatch(o, c.do(o), "^200 .*"+c.accepted)
-						return
-					}
-					state := func() string { return o.Send("GET /v1/usage?org=acme") + o.Send("GET /-/plans") }
-					before := state()
-					wantMatch(o, c.do(o), c.rejected)
-					wantMatch(o, state(), "^"+regexp.QuoteMeta(before)+"$")
-				})
+		t.Run(c.name, func(t *testing.T) {
+			harness.Story(t, 1, rejectingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+				o := nodes[0]
+				time.Sleep(5 * time.Second)
+				for _, prepare := range c.before {
+					wantMatch(o, prepare(o), "^200 ")
+				}
+				if c.rejected == "" {
+					wantMatch(o, c.do(o), "^200 .*"+c.accepted)
+					return
+				}
+				state := func() string { return o.Send("GET /v1/usage?org=acme") + o.Send("GET /-/plans") }
+				before := state()
+				wantMatch(o, c.do(o), c.rejected)
+				wantMatch(o, state(), "^"+regexp.QuoteMeta(before)+"$")
 			})
-		}
+		})
 	}
 }
 
@@ -191,18 +171,17 @@ func wantMatch(o *harness.Operator, got, pattern string) {
 	}
 }
 
-// The leader of strict limits is one of the two nodes, so it decides for a node of the other level.
-func TestOnlyTheNodeThatIsAskedAppliesItsLevel(t *testing.T) {
-	for first := range 2 {
-		withLevels(t, []int{1 + first, 2 - first}, func(nodes []*harness.Operator) {
-			lenient, rejecting := nodes[first], nodes[1-first]
-			rejecting.Want("POST /v1/topup/monthly/acme?tokens=50", "^400 ")
-			lenient.OK("POST /v1/topup/monthly/acme?tokens=50", "POST /v1/take/monthly/acme?cost=40")
-			time.Sleep(time.Second)
-			wantRedis(rejecting, "RESET monthly acme", "-ERR monthly is a prepaid balance.*")
-			rejecting.Want("GET /v1/buckets/monthly/acme", `"tokens":10,`)
-			wantRedis(lenient, "RESET monthly acme", `\+OK`)
-			rejecting.Want("GET /v1/limits", `"compatibility_level":2`)
-		})
-	}
+// The leader of strict limits is one of the two nodes, so the other has to ask it.
+func TestEveryNodeRejectsMistakesInAStrictQuota(t *testing.T) {
+	harness.Story(t, 2, rejectingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(5 * time.Second)
+		nodes[0].OK("POST /v1/topup/credits/acme?tokens=50", "POST /v1/take/credits/acme?cost=40")
+		time.Sleep(time.Second)
+		for _, o := range nodes {
+			o.Want("POST /v1/topup/monthly/acme?tokens=50", "^400 ")
+			wantRedis(o, "RESET credits acme", "-ERR credits is a prepaid balance.*")
+			o.Want("GET /v1/buckets/credits/acme", `"tokens":10,`)
+			o.Want("GET /v1/limits", `"compatibility_level":2`)
+		}
+	})
 }

@@ -6,14 +6,13 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/errcode"
-	"github.com/openclaw/edge/node/internal/settings/compat"
 )
 
-// CheckNoAllowance rejects, from compatibility level 2, the top-up of a lifetime quota that has an
-// allowance. Such a quota is renewed by resets, and each would give the top-up away again. All
-// plans count, because the customer may move to any of them.
+// CheckNoAllowance rejects the top-up of a lifetime quota that has an allowance. Such a quota is
+// renewed by resets, and each would give the top-up away again. All plans count, because the
+// customer may move to any of them.
 func (n internals) CheckNoAllowance(l *Limit, key string) error {
-	if l.Window != crdt.Lifetime || !n.compat.Rejects(compat.AllowanceTopUp) {
+	if l.Window != crdt.Lifetime {
 		return nil
 	}
 	hasAllowance := func(l *Limit) bool { return l.Base() > 0 && !l.Unlimited }

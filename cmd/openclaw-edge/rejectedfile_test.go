@@ -75,26 +75,25 @@ func wantActiveVersion(t *testing.T, n *process.Node, want int) {
 	}
 }
 
-// fileMistake is a file that level 1 accepts and level 2 rejects.
+// fileMistake is a file that a node rejects.
 type fileMistake struct {
 	file, advice string
-	isIgnored    bool // at level 1, the node warns and check --strict fails
-	needsNode    bool // check cannot reject it
 	removesPlan  bool // check cannot see it, and the node starts
 }
 
-func TestOnlyLevel2RejectsMistakesInTheFile(t *testing.T) {
+func TestCheckReloadAndStartRejectMistakesInTheFile(t *testing.T) {
 	tier.Integration(t)
 	const correctLength = "correct the address or the length"
 	for name, m := range map[string]fileMistake{
-		"comma in a plan": {file: mistakenFile("{pro:", `{team: {monthly: "60,000"}, pro:`), advice: "plans.team.monthly", isIgnored: true},
-		"empty groups":    {file: mistakenFile("", "groups:"), advice: "add its entries, or remove it", isIgnored: true},
-		"renamed plan":    {file: mistakenFile("pro", "professional"), advice: "move them to another plan", needsNode: true, removesPlan: true},
+		"comma in a plan": {file: mistakenFile("{pro:", `{team: {monthly: "60,000"}, pro:`), advice: "plans.team.monthly"},
+		"level 1":         {file: mistakenFile("", "compatibility_level: 1"), advice: "changelog"},
+		"empty groups":    {file: mistakenFile("", "groups:"), advice: "add its entries, or remove it"},
+		"renamed plan":    {file: mistakenFile("pro", "professional"), advice: "move them to another plan", removesPlan: true},
 		"condition":       {file: mistakenFile("key: ip", "key: ip, when: {ip: 203.0.113.0/2}"), advice: correctLength},
 		"exempt":          {file: mistakenFile("key: ip", `key: ip, exempt: ["2001:db8::/3"]`), advice: correctLength},
 		"trusted proxy":   {file: mistakenFile("", "trusted_proxies: [10.0.0.1/8]"), advice: correctLength},
 		"no audience":     {file: mistakenFile("", `jwt: {jwks_url: "http://`+process.FreeAddr(t)+`/keys", issuer: a}`), advice: "any_audience: true"},
-		"no voters":       {file: mistakenFile("", `gossip: {join: ["`+process.FreeAddr(t)+`"]}`), advice: "or pass --voters", needsNode: true},
+		"no voters":       {file: mistakenFile("", `gossip: {join: ["`+process.FreeAddr(t)+`"]}`), advice: "or pass --voters"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := process.Start(t, process.Options{Config: correctFile})
@@ -102,20 +101,19 @@ func TestOnlyLevel2RejectsMistakesInTheFile(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			m.isRejectedAtLevel2(t, n)
-			m.isAcceptedAtLevel1(t, n)
+			m.isRejected(t, n)
 		})
 	}
 }
 
-func (m fileMistake) isRejectedAtLevel2(t *testing.T, n *process.Node) {
-	file := "compatibility_level: 2\n" + m.file
+func (m fileMistake) isRejected(t *testing.T, n *process.Node) {
+	file := m.file
 	out, code := runOnFile(t, file, "check")
-	if (code == 0) != m.needsNode || strings.Contains(out, m.advice) == m.removesPlan {
-		t.Errorf("level 2: check exits with %d: %s", code, out)
+	if (code == 0) != m.removesPlan || strings.Contains(out, m.advice) == m.removesPlan {
+		t.Errorf("check exits with %d: %s", code, out)
 	}
 	if status, body := forceReload(t, n, file); status == 200 || !strings.Contains(body, m.advice) {
-		t.Errorf("level 2: the reload gets %d %s", status, body)
+		t.Errorf("the reload gets %d %s", status, body)
 	}
 	wantActiveVersion(t, n, 1)
 	if m.removesPlan {
@@ -133,41 +131,22 @@ func (m fileMistake) isRejectedAtLevel2(t *testing.T, n *process.Node) {
 	const anyPort = "127.0.0.1:0"
 	out, code = runOnFile(t, file, "--http", anyPort, "--grpc", anyPort, "--gossip", anyPort, "--metrics-port=0", "--data-dir", t.TempDir(), "--config")
 	if code != 1 || !strings.Contains(out, m.advice) {
-		t.Errorf("level 2: the node exits with %d: %s", code, out)
+		t.Errorf("the node exits with %d: %s", code, out)
 	}
 }
 
-func (m fileMistake) isAcceptedAtLevel1(t *testing.T, n *process.Node) {
-	out, code := runOnFile(t, m.file, "check", "--strict")
-	if (code != 0) != m.isIgnored || strings.Contains(out, m.advice) == m.removesPlan {
-		t.Errorf("level 1: check --strict exits with %d: %s", code, out)
-	}
-	if status, body := forceReload(t, n, m.file); status != 200 || strings.Contains(body, m.advice) != m.isIgnored {
-		t.Errorf("level 1: the reload gets %d %s", status, body)
-	}
-	wantActiveVersion(t, n, 2)
-	n.Stop()
-	n.Config = m.file
-	n.Restart()
-	n.Stop()
-	if strings.Contains(n.Logs(), "level 2") {
-		t.Errorf("level 1: the node warns of level 2:\n%s", n.Logs())
-	}
-}
-
-func TestFlagsSupplyTheJoinListAndVotersAtLevel2(t *testing.T) {
+func TestFlagsSupplyTheJoinListAndVoters(t *testing.T) {
 	tier.Integration(t)
-	const level2 = "compatibility_level: 2\n" + correctFile
-	first := process.Start(t, process.Options{Config: level2, Flags: []string{"--voters=1"}})
-	second := process.Start(t, process.Options{Node: "edge-2", Join: []string{first.Gossip}, Config: level2 + "gossip: {voters: 1}"})
-	member := process.Start(t, process.Options{Node: "edge-3", Join: []string{first.Gossip}, Config: level2 + "gossip: {vote: false}"})
-	if status, body := forceReload(t, second, level2); status == 200 || !strings.Contains(body, "gossip.voters: missing") {
+	first := process.Start(t, process.Options{Config: correctFile, Flags: []string{"--voters=1"}})
+	second := process.Start(t, process.Options{Node: "edge-2", Join: []string{first.Gossip}, Config: correctFile + "gossip: {voters: 1}"})
+	member := process.Start(t, process.Options{Node: "edge-3", Join: []string{first.Gossip}, Config: correctFile + "gossip: {vote: false}"})
+	if status, body := forceReload(t, second, correctFile); status == 200 || !strings.Contains(body, "gossip.voters: missing") {
 		t.Errorf("a file without voters, and --join: %d %s", status, body)
 	}
-	if status, body := forceReload(t, first, level2+`gossip: {join: ["`+second.Gossip+`"]}`); status != 200 {
+	if status, body := forceReload(t, first, correctFile+`gossip: {join: ["`+second.Gossip+`"]}`); status != 200 {
 		t.Errorf("a file with a join list, and --voters: %d %s", status, body)
 	}
-	if status, body := forceReload(t, member, level2+"gossip: {vote: false}"); status != 200 {
+	if status, body := forceReload(t, member, correctFile+"gossip: {vote: false}"); status != 200 {
 		t.Errorf("a member that does not vote: %d %s", status, body)
 	}
 }
