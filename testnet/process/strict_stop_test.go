@@ -141,11 +141,11 @@ func TestAProxyIsDeniedBeforeItsTimeoutWhileTheLeaderHangs(t *testing.T) {
 		}
 	})
 	defer proxies.Wait()
-	check, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+others[0].HTTP+"/v1/check/offer", nil)
+	check, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+others[0].HTTP+"/v1/check/visit", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	check.Header = http.Header{"X-Ratelimit-Timeout": {"500"}, "X-User-Id": {"bob"}}
+	check.Header.Set("X-RateLimit-Timeout", "500")
 	response, err := http.DefaultClient.Do(check)
 	if err != nil {
 		t.Fatal(err)

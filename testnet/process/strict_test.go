@@ -23,6 +23,7 @@ limits:
   - {name: offer, capacity: 1, window: lifetime, strict: true}
   - {name: credits, capacity: 0, strict: true}
   - {name: pool, capacity: 4, in_flight: true, strict: true}
+  - {name: visit, key: ip, capacity: 1, window: lifetime, strict: true}
 envoy: {domains: {edge: [{match: [{key: user}], limit: offer}]}}
 `
 
