@@ -1,4 +1,3 @@
-compatibility_level: 2   # reject mistakes that the default level, 1, tolerates
 limits:
   - {name: api, key: ip, capacity: 3, refill_rate: 3/h}
   - {name: votes, capacity: 20, refill_rate: 10/m}
