@@ -283,7 +283,7 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c, warnings, err := config.Read(filepath.Join(dir, "edge.yaml"))
+			_, warnings, err := config.Read(filepath.Join(dir, "edge.yaml"))
 			if err != nil || len(warnings) > 0 {
 				t.Errorf("%s: %v %v", name, err, warnings)
 			}

@@ -340,7 +340,7 @@ func (f fixture) startFromBackup(t *testing.T) []*process.Node {
 
 func restore(t *testing.T, n *process.Node, backup string) {
 	t.Helper()
-	if answer, text, err := ask(n, "POST /-/restore "+backup); err != nil || answer.StatusCode != http.StatusOK {
+	if answer, text, err := ask(n, "POST /-/restore?merge=true "+backup); err != nil || answer.StatusCode != http.StatusOK {
 		t.Fatalf("%s does not restore the backup: %v %s", n.Node, err, text)
 	}
 }

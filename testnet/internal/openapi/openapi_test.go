@@ -134,7 +134,7 @@ var exchanges = []struct {
 	{"GET /v1/status", "", 200},
 	{"POST /-/snapshot", "", 200},
 	{"GET /-/backup", "", 200},
-	{"POST /-/restore", "BACKUP", 200},
+	{"POST /-/restore?merge=true", "BACKUP", 200},
 	{"POST /-/reload?force=true", "", 200},
 	{"POST /-/refill?paused=false", "", 200},
 	{"POST /-/failover?on=false", "", 200},

@@ -113,7 +113,11 @@ func TestAuditLogHasEveryHTTPOperation(t *testing.T) {
 		{"GET /-/usage?limit=quota", "export limit=quota data=usage previous_window=false" + byOperator},
 		{"POST /-/restore nonsense"},
 	} {
-		a.send(step[0], "Idempotency-Key", "inv-7")
+		if strings.Contains(step[0], "/reset/") { // it rejects the header
+			a.send(step[0])
+		} else {
+			a.send(step[0], "Idempotency-Key", "inv-7")
+		}
 		a.want(step[1:]...)
 	}
 	a.send("POST /-/restore?merge=true " + a.send("GET /-/backup"))

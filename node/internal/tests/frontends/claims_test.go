@@ -117,7 +117,7 @@ func TestClaimsSelectLimitsAndKeysInEveryFrontEnd(t *testing.T) {
 }
 
 func TestATokenInACookie(t *testing.T) {
-	s := startWithClaims(t, "audience: api", "cookie: session")
+	s := startWithClaims(t, "audience: api", "audience: api, cookie: session")
 	for way, send := range s.ways(t) {
 		token := s.key.Sign(t, issuer.Claims{"sub": "ann"})
 		for headers, want := range map[string]string{"|Cookie: a=b; session=" + token: "members", "|Authorization: Bearer " + token: "anonymous"} {

@@ -218,7 +218,7 @@ func TestABadBackupChangesNothing(t *testing.T) {
 		"kind 9":                  withBatch(backup.Batch{Kind: 9, Data: []byte("new")}),
 		"cannot read the buckets": withBatch(backup.Batch{Kind: account.BucketsKind, Data: []byte("new")}),
 	} {
-		if a := n.Call(t, "POST", "/-/restore", body); a.StatusCode != 400 || !regexp.MustCompile(want+".*nothing was changed").MatchString(a.Text) {
+		if a := n.Call(t, "POST", "/-/restore?merge=true", body); a.StatusCode != 400 || !regexp.MustCompile(want+".*nothing was changed").MatchString(a.Text) {
 			t.Errorf("got %d %s, want %q", a.StatusCode, a.Text, want)
 		}
 	}

@@ -68,7 +68,7 @@ func (s settings) file() string {
   - {name: minutely, key: org, capacity: 100, window: minute}
   - {name: monthly, key: org, capacity: 1000, window: %s}
   - {name: login, key: org, capacity: 10, refill_rate: 1, ttl: 5s, lockout: 20s}
-  - {name: prepaid, key: org, capacity: 1000, window: lifetime, strict: true}
+  - {name: prepaid, key: org, capacity: 1000, window: 3650d, strict: true}
   - {name: calls, key: org, capacity: 20, in_flight: true}
   - {name: meter, key: user, capacity: 1000000, window: year}
   - {name: votes, key: user, capacity: 1000000, refill_rate: 1000}

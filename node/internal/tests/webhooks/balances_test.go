@@ -143,14 +143,15 @@ func TestADenialOfAChainReportsItsWholeRemainder(t *testing.T) {
 
 func TestAPurchaseAfterADowngradeRearmsTheWarning(t *testing.T) {
 	seeds.SkipSlow(t)
-	play(t, 3, strings.Replace(credits, "capacity: 0", "capacity: 1000", 1), nil, func(w *world) {
+	allowance := strings.Replace(credits, "lifetime", "3650d", 1)
+	play(t, 3, strings.Replace(allowance, "capacity: 0", "capacity: 1000", 1), nil, func(w *world) {
 		n := w.nodes[0]
 		deny := func() { n.Want("POST /v1/take/quota/acme?cost=300", "^429") }
 		n.OK("POST /v1/charge/quota/acme?cost=850")
 		w.expect("low", "warning acme 850/1000")
 		deny()
 		w.expect("a denial", "denied acme 850/1000")
-		n.Reload(2, strings.Replace(credits, "capacity: 0", "capacity: 900", 1))
+		n.Reload(2, strings.Replace(allowance, "capacity: 0", "capacity: 900", 1))
 		w.expect("a lower capacity")
 		for _, balance := range []string{"850/950", "850/1000"} {
 			n.OK("POST /v1/topup/quota/acme?tokens=50")
