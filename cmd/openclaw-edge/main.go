@@ -89,8 +89,8 @@ type checkCmd struct {
 
 func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
-The check fails whenever the start would, except for ports and the data directory, which a running node holds. So give it the node's flags
-and environment variables, and the files that the config refers to. Variables may be in the file "environment" beside the config.`
+The check fails whenever the start would, so give it the node's flags and environment variables, and the files that the config
+refers to. Variables may be in the file "environment" beside the config. It binds no port, resolves no name, and opens no path of a flag.`
 }
 
 func (*checkCmd) Examples() string {

@@ -212,16 +212,22 @@ func (c *Config) Check() error {
 	if strings.HasPrefix(c.HTTPSocket, "@") {
 		fail("--http-socket %q: use the path of a file, because an abstract socket has no permissions", c.HTTPSocket)
 	}
-	return errors.Join(append(errs, c.checkVoters(), c.checkCallers(), c.checkGossip())...)
+	return errors.Join(append(errs, c.checkVoters(), c.checkPorts(), c.checkCallers(), c.checkGossip())...)
 }
 
+// dottedNumbers matches what is meant as an IPv4 address, because no host name looks like it.
+var dottedNumbers = regexp.MustCompile(`^\d+\.[\d.]*$`)
+
 func checkAddr(text string) error {
-	_, port, err := net.SplitHostPort(text)
+	host, port, err := net.SplitHostPort(text)
 	if err == nil {
 		_, err = strconv.ParseUint(port, 10, 16)
 	}
 	if err != nil {
 		return fmt.Errorf("expected HOST:PORT")
+	}
+	if dottedNumbers.MatchString(host) && net.ParseIP(host) == nil {
+		return errors.New("invalid IP address; expected four numbers from 0 to 255")
 	}
 	return nil
 }

@@ -13,24 +13,34 @@ import (
 )
 
 func joining(addresses ...string) string {
-	return fmt.Sprintf("%s\ngossip: {join: [%s]}\n", strictLimits, strings.Join(addresses, ", "))
+	return fmt.Sprintf("%s\ngossip: {voters: 1, join: [%s]}\n", strictLimits, strings.Join(addresses, ", "))
 }
 
-// reloadJoin gives a node a file with another join list, and returns the response to the reload.
-func reloadJoin(t *testing.T, n *process.Node, addresses ...string) string {
+// reloadFile gives a node another file, and returns the response to the reload.
+func reloadFile(t *testing.T, n *process.Node, text string) (status int, body string) {
 	t.Helper()
 	next := filepath.Join(n.Dir, "next.yaml")
-	if err := os.WriteFile(next, []byte(joining(addresses...)), 0o600); err != nil {
+	if err := os.WriteFile(next, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(next, filepath.Join(n.Dir, "config.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	status, body, err := n.Do("POST", "/-/reload", n.Token())
-	if err != nil || status != http.StatusOK || strings.Contains(n.Logs(), "restart to apply") {
-		t.Fatalf("reload: %d %s %v", status, body, err)
+	status, response, err := n.Do("POST", "/-/reload", n.Token())
+	if err != nil {
+		t.Fatal(err)
 	}
-	return string(body)
+	return status, string(response)
+}
+
+// reloadJoin gives a node a file with another join list, and returns the response to the reload.
+func reloadJoin(t *testing.T, n *process.Node, addresses ...string) string {
+	t.Helper()
+	status, body := reloadFile(t, n, joining(addresses...))
+	if status != http.StatusOK || strings.Contains(n.Logs(), "restart to apply") {
+		t.Fatalf("reload: %d %s", status, body)
+	}
+	return body
 }
 
 func TestAReloadAddsToTheJoinList(t *testing.T) {
@@ -52,6 +62,20 @@ func TestStrictLimitsStopWaitingForARemovedJoinAddress(t *testing.T) {
 	}
 	reloadJoin(t, n)
 	n.Eventually(soon, "decides", func() bool { return decide(n, "take/offer/bob") == "allowed" })
+}
+
+func TestTheNumberOfVotersFollowsTheJoinListOfAReload(t *testing.T) {
+	t.Parallel()
+	n := process.Start(t, process.Options{Config: strictLimits})
+	var join []string
+	for _, want := range []int{0, 0, 3, 4} {
+		join = append(join, process.FreeAddr(t))
+		status, body := reloadFile(t, n, fmt.Sprintf("%s\ngossip: {join: [%s]}\n", strictLimits, strings.Join(join, ", ")))
+		var cluster api.Cluster
+		if !n.Get("/v1/cluster", &cluster) || cluster.WantedVoters != want || (status == http.StatusOK) != (want > 0) {
+			t.Errorf("%d addresses give %d voters, want %d; the reload says %s", len(join), cluster.WantedVoters, want, body)
+		}
+	}
 }
 
 func TestTheJoinFlagOverridesAReload(t *testing.T) {

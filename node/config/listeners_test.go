@@ -30,8 +30,8 @@ func TestOtherMachinesTakeWithoutATokenOnlyIfTheFileSaysSo(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.HTTP, c.GRPC = addresses[0], addresses[1]
-			c.Redis = addresses[2]
+			c.HTTP, c.GRPC = addresses[0]+"1", addresses[1]+"2"
+			c.Redis = addresses[2] + "3"
 			return c.Check()
 		}
 		for fields, isStated := range sections {

@@ -6,8 +6,42 @@ import (
 	"net"
 	"net/netip"
 	"reflect"
+	"strconv"
 	"strings"
 )
+
+// checkPorts rejects two listeners on one address. It leaves out gRPC at its default address, which
+// a node without rules for Envoy can do without.
+func (c *Config) checkPorts() error {
+	if c.NoListen {
+		return nil
+	}
+	host, _, _ := net.SplitHostPort(c.HTTP) // Check reports an invalid address
+	type listener struct{ flag, address string }
+	all := []listener{{"--http", c.HTTP}, {"--metrics-port", net.JoinHostPort(host, strconv.Itoa(c.MetricsPort))}, {"--redis", c.Redis}, {"--gossip", c.Gossip}}
+	if c.Envoy != nil || c.GRPC != Default().GRPC {
+		all = append(all, listener{"--grpc", c.GRPC})
+	}
+	for i, one := range all {
+		for _, other := range all[:i] {
+			if overlap(one.address, other.address) {
+				return fmt.Errorf("%s and %s both use %s; give one of them another port", other.flag, one.flag, one.address)
+			}
+		}
+	}
+	return nil
+}
+
+// overlap reports whether it is certain that two listen addresses cannot both be bound.
+func overlap(a, b string) bool {
+	hostA, port, _ := net.SplitHostPort(a)
+	hostB, portB, _ := net.SplitHostPort(b)
+	if port != portB || port == "" || port == "0" {
+		return false
+	}
+	isAll := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+	return hostA == hostB || isAll(hostA) || isAll(hostB)
+}
 
 // checkCallers rejects a node from which other machines could take without authentication, unless
 // its operator has said so. Neither default is safe: one leaves credits open, and the other would
