@@ -102,7 +102,7 @@ func TestAConfigRunsWithoutContactingItsSystems(t *testing.T) {
 	t.Setenv("TEST_SECRET", "whsec_"+base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	c := pageCmd{Listen: "127.0.0.1:0", Nodes: 1, Config: saveConfig(t, fmt.Sprintf(`
 version: 7
-limits: [{name: daily, key: {claim: sub}, capacity: 1, window: day, warn_at: 50%%}]
+limits: [{name: daily, key: {claim: sub}, when: {claim: sub}, capacity: 1, window: day, warn_at: 50%%}]
 plans: {pro: {daily: 5}}
 gossip: {join: ["%[1]s"], voters: 3}
 persist:

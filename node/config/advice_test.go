@@ -25,6 +25,7 @@ func adviceCases() (cases []string) {
 		"capacity: 100, refill_rate: «fast»",
 		"capacity: 100, window: «daily»",
 		"capacity: 100, window: «1M»",
+		"capacity: 100, refill_rate: «100/M»",
 		"capacity: 100, «», sliding: true",
 		"capacity: 100, refill_rate: 10, «sliding: true»",
 		"capacity: 100, «window: month», sliding: true",
@@ -59,6 +60,8 @@ func adviceCases() (cases []string) {
 		"when: {header: «X Y»}", "when: {header: {X-Version: «2»}}", "key: {query: «a b»}", "key: {query: api_key, «»}", "key: {cookie: session, «»}",
 		`when: {header: {A: «"*bot*"»}}`, `when: {query: «{matches: "^a"}»}`, "when: {cookie: {a: «{}»}}", `when: {path: «"^/a"»}`, `when: {path: «"/**/*.{js,css}"»}`,
 		"lockout: «1M»", "lockout: [1m, «3 M»]", `when: {path: «"/a, /b"»}`, `unless: {path: «"/a,/b"»}`, "count_when: {path: «/a /b»}",
+		"when: {method: «PSOT»}", "when: {path: /a, «method: ANY»}", `when: {path: «"/a/{x}/b/<y>"»}`, `when: {path: «"/api/.*"»}`, "when: {header: «{matches: bot}»}",
+		"key: {header: X-Access-Token, «»}", "«key: global», count_when: {status: 404}",
 		"warn_at: «80»", "warn_at: [50%, «80»]", "warn_at: «[]»",
 		"time_zone: «Berlin»", "«starts: 17»", "«sized_by: caller»", "«backup: {capacity: 1, refill_rate: 1}»",
 		"on_partition: «maybe»", "shadow: «1»", "ttl: «10»", "«shadw»: true",
@@ -66,7 +69,8 @@ func adviceCases() (cases []string) {
 		cases = append(cases, "limits: [{name: a, capacity: 100, window: day, "+settings+"}]")
 	}
 	for _, section := range []string{
-		"«http: 127.0.0.1:8080»", "node: «7»", "trusted_proxies: [«proxy.example»]",
+		"«http: 127.0.0.1:8080»", "node: «7»", "trusted_proxies: [«proxy.example»]", "trusted_proxies: [«0.0.0.0/0»]", `trusted_proxies: [«"::/0"»]`,
+		`jwt: {secret_env: EDGE_WEBHOOK_SECRET, audience: «"api, web"»}`,
 		"keys: {«cost»: {ip: true}}", "keys: {user: «X-User-ID»}", "keys: {user: «ip»}", "keys: {all: «global»}", "keys: {user: «{}»}",
 		"«plans: null»", "plans: {p: «null»}", "plans: {p: {«a: null»}}",
 		"groups: {g: [a, «a»]}", "plans: {p: {a: {capacity: 5, «refill_rate: 1»}}}",
@@ -101,6 +105,9 @@ func adviceCases() (cases []string) {
 		"limits: [{name: a, capacity: 1, window: day, key: {header: X-User}}]\nenvoy: {domains: {d: [{limit: a, match: [{key: remote_address}], «»}]}}",
 		"limits: [{name: a, capacity: 1, window: day, key: {query: page}}]\nenvoy: {domains: {d: [{limit: a, «match: [{key: remote_address}]»}]}}",
 		"jwt: {secret_env: EDGE_WEBHOOK_SECRET}\nlimits: [{name: a, capacity: 1, window: day, key: ip, when: {claim: sub}}]\nenvoy: {domains: {d: [{limit: a, match: [{key: remote_address}], «»}]}}",
+		"limits: [{name: a, capacity: 1, window: day, «»}]\nenvoy: {domains: {d: [{limit: a, match: [{key: route}, {key: api_key}]}]}}",
+		"jwt: {secret_env: EDGE_WEBHOOK_SECRET}\nlimits: [{name: a, capacity: 1, window: day, key: {claim: 'https://a.example/org'}, «»}]",
+		"jwt: {secret_env: EDGE_WEBHOOK_SECRET, issuer: [a, b]}\nlimits: [{name: a, capacity: 1, window: day, key: {claim: sub}, «»}]",
 		"limits: [{capacity: 1, window: day, «»}]",
 		"limits: [{name: a, capacity: 1, window: day, count_when: «{}»}]", "limits: [{name: a, capacity: «0», window: day, count_when: {status: 404}}]",
 		"groups: {g: [a, b]}\nlimits: [{name: a, capacity: 1, window: day}, {name: b, capacity: 9, window: day, lockout: 1h, «»}]",
@@ -170,7 +177,7 @@ func TestFollowingTheAdviceFixesTheConfig(t *testing.T) {
 			}
 		}
 	}
-	verb := regexp.MustCompile(`%(\.0)?[a-z%]`)
+	verb := regexp.MustCompile(`%(\.0|\[\d\])?[a-z%]`)
 	for _, format := range adviceInSource(t) {
 		parts := verb.Split(format, -1)
 		for i := range parts {

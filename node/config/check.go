@@ -79,10 +79,10 @@ func inlineSource(word string) string {
 		return "`{global: true}` for one shared bucket"
 	case lower == "host":
 		return "`{host: true}` for the host"
-	case slices.Contains(secretHeaders, lower):
-		word += ", hash: true"
 	case !headerName.MatchString(word) || !strings.ContainsFunc(word[:1], unicode.IsLetter):
 		word = "X-User-ID"
+	case IsCredentialName(word):
+		word += ", hash: true"
 	}
 	return "`{header: " + word + "}` for a request header"
 }
@@ -134,6 +134,7 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 	}
 	if k.Claim.set {
 		specs = append(specs, r.claimSpec(k.Claim, path))
+		r.requireHash(k, k.Claim, path+".claim")
 	}
 	if k.Path.set {
 		specs = append(specs, fmt.Sprintf("path=%d", k.Path.value))
@@ -193,11 +194,12 @@ func (r *reader) keyHeader(k *keySchema, path string) {
 	case name == "host":
 		r.fail(k.Header.pos, "%s.header: in a proxy check, Host names this node instead of your API; use the key `{host: true}`", path)
 	case name == "x-forwarded-host":
-		r.warn(k.Header.pos, "%s.header: clients can bypass the limit by changing the case, port or trailing dot of %s; use the key `{host: true}`", path, k.Header.value)
+		r.fail(k.Header.pos, "%s.header: clients can bypass the limit by changing the case, port or trailing dot of %s; use the key `{host: true}`", path, k.Header.value)
 	case slices.Contains(addressHeaders, name):
-		r.warn(k.Header.pos, "%s.header: clients can forge %s to bypass the limit; use the key `{ip: true}`, and list your proxies in trusted_proxies", path, k.Header.value)
-	case !k.Hash.value && slices.Contains(secretHeaders, name):
-		r.warn(k.Header.pos, "%s.header: %s contains a credential, and bucket keys are replicated, stored and displayed; add `hash: true`", path, k.Header.value)
+		r.fail(k.Header.pos, "%s.header: clients can forge %s to bypass the limit; use the key `{ip: true}`, and list your proxies in trusted_proxies. "+
+			"Or have your proxy set a header that it always overwrites, and use that, as in `{header: X-Client-Address}`", path, k.Header.value)
+	default:
+		r.requireHash(k, k.Header, path+".header")
 	}
 }
 
@@ -209,12 +211,10 @@ func (r *reader) keyParameter(k *keySchema, name at[string], path string) {
 	case !name.good:
 	case !parameterName.MatchString(name.value):
 		r.fail(name.pos, "%s: invalid name %q; use 1 to 64 letters, digits, dashes, underscores, dots or brackets, such as `user_id`", path, name.value)
-	case !k.Hash.value && secretParameter.MatchString(name.value):
-		r.warn(name.pos, "%s: %s appears to contain a credential, and bucket keys are replicated, stored and displayed; add `hash: true`", path, name.value)
+	default:
+		r.requireHash(k, name, path)
 	}
 }
-
-var secretParameter = regexp.MustCompile(`(?i)api[_-]?key|token|secret|passw|sess|jwt|(^|[._-])sid$`)
 
 // isParameter reports whether a key of this name would be mistaken for another parameter of a take, or for a built-in key.
 func isParameter(name string) bool {
@@ -223,8 +223,6 @@ func isParameter(name string) bool {
 }
 
 var addressHeaders = []string{"x-forwarded-for", "x-real-ip", "forwarded"}
-
-var secretHeaders = []string{"authorization", "proxy-authorization", "cookie", "x-api-key", "api-key", "apikey", "x-auth-token"}
 
 // loopback is what is trusted where the file says nothing: a proxy on this machine.
 func loopback() []netip.Prefix {
@@ -238,8 +236,13 @@ func (r *reader) proxies(list []at[string], otherwise []netip.Prefix) []netip.Pr
 	nets := make([]netip.Prefix, 0, len(list))
 	for i, a := range list {
 		networks := r.address(a, fmt.Sprintf("trusted_proxies[%d]", i))
-		if slices.ContainsFunc(networks, func(net netip.Prefix) bool { return net.Bits() == 0 }) {
-			r.warn(a.pos, "trusted_proxies[%d]: %s trusts every client, so clients can forge their address; list only your proxies", i, a.value)
+		if j := slices.IndexFunc(networks, func(net netip.Prefix) bool { return net.Bits() == 0 }); j >= 0 {
+			halves := "0.0.0.0/1, 128.0.0.0/1"
+			if networks[j].Addr().Is6() {
+				halves = `"::/1", "8000::/1"`
+			}
+			r.fail(a.pos, "trusted_proxies[%d]: %s trusts every client, so clients can forge their address; list only your proxies, such as `10.0.0.0/8`. "+
+				"If only a proxy that overwrites X-Forwarded-For can connect, write `%s`", i, a.value, halves)
 		}
 		nets = append(nets, networks...)
 	}

@@ -3,6 +3,7 @@ package config
 import (
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -13,22 +14,39 @@ import (
 func (r *reader) checkClaims(f *fileSchema, limits []crdt.Definition, cfg *JWT) {
 	for i := range limits {
 		d, pos := &limits[i], f.Limits[i].position
-		switch {
-		case !usesClaims(d):
-			continue
-		case cfg == nil:
+		if usesClaims(d) && cfg == nil {
 			r.fail(pos, "limits[%d]: uses a claim, but no token can be verified; add a jwt section with issuer and audience", i)
-		case hasClaimKey(d) && !slices.ContainsFunc(d.When, hasClaims) && !d.Shadow:
-			r.warn(pos, "limits[%d]: a request without a valid token gets 400, after which clients do not refresh theirs; add when: {claim: NAME}, and limit other requests by address", i)
-		case hasClaimKey(d) && hasSeveralIssuers(cfg) && !namesIssuer(d):
-			r.warn(pos, "limits[%d]: users of different issuers share a bucket if their claims are equal; add a key with {claim: iss}, or name the issuers that may share in when: {claim: {iss: ...}}", i)
 		}
 		for _, name := range claimsOf(d) {
 			if nested := nestedReading(name); nested != "" {
 				r.warn(pos, "limits[%d]: the claim %q is read as one name; use the JSON Pointer %s for a nested claim, or /%s if the name is meant", i, name, nested, pointerEscaper.Replace(name))
 			}
 		}
+		// The later quotas of a chain have the key of the first, and no conditions.
+		if slices.ContainsFunc(limits, func(first crdt.Definition) bool { return first.Then == d.Name && d.Name != "" }) {
+			continue
+		}
+		if cfg == nil || !hasClaimKey(d) {
+			continue
+		}
+		claim := claimText(keyClaims(d)[0])
+		switch {
+		case hasSeveralIssuers(cfg) && !namesIssuer(d):
+			r.fail(pos, "limits[%d]: users of different issuers share a bucket if their claims are equal; add {claim: iss} to the key, and require the claim %s in when. "+
+				"If they are the same users, keep the key, and use `when: {claim: {%[2]s: {matches: .}, iss: {matches: .}}}`", i, claim)
+		case !slices.ContainsFunc(d.When, hasClaims) && !d.Shadow:
+			r.fail(pos, "limits[%d]: a request without a valid token gets 400, after which clients do not refresh theirs; add `when: {claim: %s}`, or that field to each condition. "+
+				"Limit the other requests by address, or deny them, with a limit that has unless: {claim: %[2]s}", i, claim)
+		}
 	}
+}
+
+// claimText returns a claim's name as a condition has it in YAML.
+func claimText(name string) string {
+	if headerName.MatchString(name) {
+		return name
+	}
+	return strconv.Quote(name)
 }
 
 func hasClaims(c crdt.Condition) bool { return len(c.Claims) > 0 }

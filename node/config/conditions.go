@@ -56,7 +56,7 @@ func (r *reader) conditions(setting *lenient[oneOrMore[conditionSchema]], path s
 			at = fmt.Sprintf("%s[%d]", path, i)
 		}
 		all = append(all, r.condition(&list[i], at))
-		r.adviseOnCondition(&all[i], list[i].position, at, strings.HasSuffix(path, "unless"))
+		r.checkExpressions(&all[i], list[i].position, at, strings.HasSuffix(path, "unless"))
 	}
 	if len(r.problems) == before {
 		if err := crdt.CheckExpressionTotal(all); err != nil {
@@ -77,6 +77,7 @@ func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition)
 	}
 	out.Methods = r.values(c.Method.node, path+".method", func(a at[string]) (string, error) {
 		method := strings.ToUpper(a.value)
+		r.checkMethod(a.pos, method, path+".method")
 		return method, crdt.CheckMethod(method)
 	})
 	out.Hosts, out.HostExpressions = r.matchers(c.Host.node, path+".host", func(a at[string]) (string, error) {
@@ -135,16 +136,34 @@ func (r *reader) pathPattern(a at[string], path string) (string, error) {
 	}
 	segments := strings.FieldsFunc(api.Unescape(a.value), func(r rune) bool { return r == '/' })
 	pattern := "/" + strings.Join(segments, "/")
-	if pathSeparator.MatchString(a.value) {
-		r.warn(a.pos, "%s: %q is read as one path; for several, write `[%s]`", path, a.value, pathSeparator.ReplaceAllString(a.value, ", /"))
-	} else if i := slices.IndexFunc(segments, placeholder.MatchString); i >= 0 {
-		written := segments[i]
-		segments[i] = "*"
-		r.warn(a.pos, "%s: %s matches only that exact text; to match any segment, use `/%s`", path, written, strings.Join(segments, "/"))
-	} else if pathLooksLikeExpression(pattern) {
-		r.warnOfPattern(a, path, pathExpression(pattern))
-	}
+	r.checkPathSyntax(a, path)
 	return pattern, crdt.CheckPath(pattern)
+}
+
+// pathSyntax matches the characters that make a path look like a list, a route or an expression.
+var pathSyntax = regexp.MustCompile(`[:{}<>\[\]()|,;\s$\\+]|\.\*`)
+
+// checkPathSyntax rejects a pattern that uses the syntax of another program. It reads the pattern as
+// it is written, so percent-encoding states that a character is meant literally.
+func (r *reader) checkPathSyntax(a at[string], path string) {
+	literal := pathSyntax.ReplaceAllStringFunc(a.value, func(text string) string { return fmt.Sprintf("%%%02X%s", text[0], text[1:]) })
+	segments := strings.Split(a.value, "/")
+	switch i := slices.IndexFunc(segments, placeholder.MatchString); {
+	case pathSeparator.MatchString(a.value):
+		r.fail(a.pos, "%s: %q is read as one path; for several, write `[%s]`, and for that exact text, `%s`",
+			path, a.value, pathSeparator.ReplaceAllString(a.value, ", /"), literal)
+	case i >= 0:
+		written := segments[i]
+		for j, segment := range segments {
+			if placeholder.MatchString(segment) {
+				segments[j] = "*"
+			}
+		}
+		r.fail(a.pos, "%s: %s matches only that exact text; to match any segment, use `%s`, and for that text, `%s`",
+			path, written, strings.Join(segments, "/"), literal)
+	case pathLooksLikeExpression(a.value):
+		r.rejectPattern(a, path, pathExpression(api.Unescape(a.value)), literal)
+	}
 }
 
 // namedField is header, query, cookie or claim.
@@ -194,10 +213,11 @@ func (r *reader) namedValues(n ast.Node, f namedField, path string) (all []crdt.
 		seen[name] = true
 		h, entryPath := crdt.HeaderCondition{Name: name}, join(path, e.Name.value)
 		h.Values, h.Expressions = r.matchers(e.Value.node, entryPath, func(a at[string]) (string, error) {
+			literal := expressionText("^" + regexp.QuoteMeta(a.value) + "$")
 			if name == "matches" && (f.kind == "header" || valueLooksLikePattern(f, name, a.value)) {
-				r.warn(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`", entryPath, f.example)
+				r.fail(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`, or `{matches: %s}` if it is the name", entryPath, f.example, literal)
 			} else if valueLooksLikePattern(f, name, a.value) {
-				r.warnOfPattern(a, entryPath, valueExpression(a.value))
+				r.rejectPattern(a, entryPath, valueExpression(a.value), literal)
 			}
 			return a.value, crdt.CheckHeaderValue(a.value)
 		})

@@ -34,7 +34,7 @@ func (r *reader) countWhen(l *limitSchema, d *crdt.Definition, limitPath string)
 		r.fail(setting.Status.pos(), "%s.status: a denied request has no response to count; use one limit for denied_by and another for status", path)
 	case !setting.isEmpty():
 		c.Condition = r.condition(&setting.conditionSchema, path)
-		r.adviseOnCondition(&c.Condition, pos, path, false)
+		r.checkExpressions(&c.Condition, pos, path, false)
 		r.forwardedConditions(l.CountWhen.pos, []crdt.Condition{c.Condition}, path)
 	case !setting.DeniedBy.isSet() && !setting.Status.isSet():
 		r.fail(pos, "%s: empty; add a condition, denied_by or status, as in `{status: 404}`", path)
@@ -51,7 +51,7 @@ func (r *reader) countWhen(l *limitSchema, d *crdt.Definition, limitPath string)
 		r.fail(l.Capacity.pos, "%s.capacity: 0 would ban everybody, because count_when does not select who is denied; use `1` to ban after the first request", limitPath)
 	}
 	if d.Key == "global" {
-		r.warn(pos, "%s: with key: global, the requests of one client ban everybody; use a key such as ip", path)
+		r.fail(pos, "%s: with key: global, the requests of one client ban everybody; use `key: ip`, or `key: {host: true}` to close a whole site on purpose", path)
 	}
 	d.CountWhen = c
 }

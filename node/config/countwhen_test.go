@@ -104,9 +104,6 @@ func TestSlipsInABanAreOnlyWarnings(t *testing.T) {
 		{"groups: {site: [a]}" + ban + "count_when: {status: 404}}]", "is in no group"},
 		{"trusted_proxies: []" + ban + "key: ip, count_when: {status: 404}}]", "lacks loopback"},
 		{"trusted_proxies: ['::1']\nkeys: {net: {ip: true, ipv4_prefix: 24}}" + ban + "key: [net, {host: true}], count_when: {status: 404}}]", "lacks loopback"},
-		{ban + "count_when: {path: '/a.php, b.php; /c'}}]", "`[/a.php, /b.php, /c]`"},
-		{ban + "count_when: {path: '/a|/b'}}]", "^(/a|/b)$"},
-		{ban + "lockout: 6M}]", "means minutes"},
 
 		{ban + "key: ip, lockout: [1m, 1H30M], count_when: {path: ['/a,b', '/my file', '/a,%20b']}}]", ""},
 		{"trusted_proxies: [127.0.0.0/8]" + ban + "key: ip, count_when: {status: 404}}]", ""},
@@ -120,6 +117,21 @@ func TestSlipsInABanAreOnlyWarnings(t *testing.T) {
 		got := strings.Join(warnings, "\n")
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%s\ngets %q, want %q", test.text, got, test.want)
+		}
+	}
+}
+
+func TestCertainMistakesInABanAreErrors(t *testing.T) {
+	for settings, want := range map[string]string{
+		"count_when: {path: '/a.php, b.php; /c'}": "`[/a.php, /b.php, /c]`",
+		"count_when: {path: '/a|/b'}":             "^(/a|/b)$",
+		"count_when: {path: {matches: ^a}}":       "starts with a slash",
+		"count_when: {status: 404}, key: global":  "ban everybody",
+		"lockout: 6M":                             "means minutes",
+	} {
+		_, _, err := Parse("", []byte("limits: [{name: ban, capacity: 1, window: day, "+settings+"}]"))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", settings, err, want)
 		}
 	}
 }

@@ -106,6 +106,7 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 			r.envoyKeys(in, &rule, c.Limits, path)
 			r.envoyAttributes(in, &rule, c.Limits, path)
 			r.envoyIdentity(in, &rule, c, path)
+			r.envoyCredentials(f, in, &rule, c, path)
 			r.envoyMeasure(in, &rule, c.Limits, path)
 			for j, earlier := range c.Envoy[domain] {
 				if len(rule.Match) > 0 && earlier.Covers(&rule) {
@@ -239,17 +240,17 @@ func missingEntries(names []string, group string, limits []crdt.Definition) stri
 	return strings.Join(entries, ", ")
 }
 
-// envoyMeasure warns of what one number in a descriptor cannot say.
+// envoyMeasure reports what one number in a descriptor cannot say.
 func (r *reader) envoyMeasure(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.Definition, path string) {
 	amounts, inFlight := map[string]bool{}, false
 	for i := range limits {
 		if d := &limits[i]; d.Name == rule.Limit || slices.Contains(d.Groups, rule.Limit) {
-			amounts[d.Amount], inFlight = true, inFlight || d.InFlight
+			amounts[d.Amount], inFlight = true, inFlight || d.InFlight && !d.Shadow
 		}
 	}
 	switch {
 	case inFlight:
-		r.warn(in.Limit.pos, "%s.limit: %s limits concurrency, but Envoy does not report when a request ends; use reserve and settle for concurrency limits", path, rule.Limit)
+		r.fail(in.Limit.pos, "%s.limit: %s limits concurrency, but Envoy does not report when a request ends; name a limit or group without in_flight, and use reserve and settle for concurrency limits", path, rule.Limit)
 	case len(amounts) > 1:
 		r.warn(in.Limit.pos, "%s.limit: the limits in group %s count different units, but a descriptor carries one number; use a separate rule for each limit", path, rule.Limit)
 	}

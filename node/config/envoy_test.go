@@ -27,7 +27,7 @@ func TestEnvoyRuleWarnsOfMissingEntries(t *testing.T) {
 		{"key: ip, when: {header: X-Tier}", "Other", "headers: [x-tier]"},
 		{"key: ip, unless: {cookie: session}", "Other", "headers: [cookie]"},
 		{"key: {header: X-User-ID}", "Other", "headers: [X-User-Id]"},
-		{"key: {cookie: session}", "Cookie", "{key: session}"},
+		{"key: {cookie: session, hash: true}", "Cookie", "{key: session}"},
 		{"key: {query: page}", "Other", "{key: page}"},
 		{"key: {header: X-User-ID}, when: {header: X-Tier}", "x-user-id, X-TIER", ""},
 		{"key: ip, when: {path: /login}", "Other", ""},
@@ -66,6 +66,12 @@ func TestEnvoyRuleErrors(t *testing.T) {
 		_, _, err := Parse("edge.yaml", []byte(oneLimit+"envoy: {domains: {d: ["+c.rules+"]}}"))
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.rules, err, c.want)
+		}
+	}
+	for shadow, isRejected := range map[string]bool{"false": true, "true": false} {
+		_, _, err := Parse("", []byte("limits: [{name: a, capacity: 1, in_flight: true, shadow: "+shadow+"}]\nenvoy: {domains: {d: ["+general+"]}}"))
+		if (err != nil) != isRejected {
+			t.Errorf("a concurrency limit with shadow: %s: %v", shadow, err)
 		}
 	}
 	if _, _, err := Parse("edge.yaml", []byte(oneLimit+"envoy: {overrides: a}")); err == nil || !strings.Contains(err.Error(), "sized_by: caller") {

@@ -85,7 +85,7 @@ func (r *reader) checkIssuers(section *jwtSchema) {
 		base, _, isDocument := strings.Cut(issuer.value, "/.well-known/")
 		text := strings.Replace(issuer.value, jwks.TenantID, "tenant", 1)
 		switch {
-		case !issuer.good || text == "" || !section.usesDiscovery() && notOneValue.MatchString(text): // reported by accepted
+		case !issuer.good || text == "" || anyVariable.MatchString(text): // reported by accepted
 		case isDocument:
 			r.fail(issuer.pos, "jwt.issuer: is the URL of a document; use the value of iss in your tokens, such as %q", base)
 		case strings.ContainsAny(text, "{}"):
@@ -170,8 +170,10 @@ func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
 	return secrets
 }
 
-// notOneValue matches a setting that has a comma, or is a variable.
-var notOneValue = regexp.MustCompile(`,|^\$\{?\w+\}?$`)
+// anyVariable matches a variable in the syntax of a shell or of Kubernetes.
+var anyVariable = regexp.MustCompile(`\$\{|\$\(\w+\)|(^|/)\$\w+`)
+
+var comma = regexp.MustCompile(`\s*,\s*`)
 
 // accepted reads the values of issuer or audience. An empty setting is an error, because it would
 // accept every token.
@@ -180,8 +182,15 @@ func (r *reader) accepted(list oneOrMore[at[string]], section position, path str
 		if a.good && a.value != "" {
 			values = append(values, a.value)
 		}
-		if a.good && notOneValue.MatchString(a.value) {
-			r.warn(a.pos, "%s: %q is compared exactly as written; write several values as a list, and use no variable", path, a.value)
+		isList := strings.Contains(a.value, ",") && !strings.Contains(a.value, "=") // a distinguished name has both
+		isRepeated := slices.ContainsFunc(list, func(other at[string]) bool { return other.value == a.value && other.pos != a.pos })
+		switch {
+		case !a.good:
+		case anyVariable.MatchString(a.value):
+			r.fail(a.pos, "%s: %q is compared exactly as written, and variables are not expanded; write the value that your tokens have", path, a.value)
+		case isList && !isRepeated:
+			r.fail(a.pos, "%s: %q is compared exactly as written; for several values, write `[%s]`. If the comma is part of the value, write it twice: `[%[2]q, %[2]q]`",
+				path, a.value, `"`+comma.ReplaceAllString(a.value, `", "`)+`"`)
 		}
 	}
 	_, isEmpty := r.empty[path]

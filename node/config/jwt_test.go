@@ -28,7 +28,7 @@ func TestMistakesWithClaimsAndNetworks(t *testing.T) {
 
 		limit("key: {claim: sub}"):                     "add a jwt section",
 		limit("key: ip, unless: {claim: sub}"):         "add a jwt section",
-		section + limit("key: {claim: sub}"):           "warning: limits[0]: a request without a valid token gets 400",
+		section + limit("key: {claim: sub}"):           "limits[0]: a request without a valid token gets 400",
 		section + limit("key: ip, when: {claim: {}}"):  "claim: empty",
 		byIP + "jwt: {audience: a}":                    "has no keys",
 		byIP + "jwt: {secret_env: SHORT}":              "at least 32 bytes",
@@ -70,9 +70,12 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{"secret_env: GOOD, issuer: 'https://login.example/organizations/v2.0'", bySubject, "jwt.issuer: Microsoft"},
 		{"secret_env: GOOD, issuer: 'https://a.example/{tenant}'", bySubject, "jwt.issuer: has an unknown placeholder"},
 		{"secret_env: GOOD, issuer: '${ISSUER}'", bySubject, "compared exactly as written"},
+		{"issuer: 'https://${DOMAIN}/', audience: api", bySubject, "variables are not expanded"},
+		{"secret_env: GOOD, audience: 'https://$HOST/api'", bySubject, "variables are not expanded"},
+		{"secret_env: GOOD, issuer: 'CN=login,O=Example'", bySubject, ""},
 		{"secret_env: GOOD, audience: 'api, web'", bySubject, "compared exactly as written"},
 
-		{two, bySubject, "warning: limits[0]: users of different issuers share a bucket"},
+		{two, bySubject, "limits[0]: users of different issuers share a bucket"},
 		{two, "key: {claim: sub}, when: [{claim: {iss: 'https://a.example'}}, {claim: iss}]", "share a bucket"},
 		{two, "key: {claim: sub}, when: {claim: {iss: 'https://a.example'}}", ""},
 		{two, "key: [{claim: iss}, {claim: sub}], when: {claim: sub}", ""},
@@ -82,6 +85,7 @@ func TestMistakesWithIssuersAndClaimNames(t *testing.T) {
 		{one, "key: ip, when: {claim: {realm_access.roles: trial}}", "use the JSON Pointer /realm_access/roles for a nested claim, or /realm_access.roles if"},
 		{one, "key: ip, unless: {claim: realm/roles}", "/realm/roles for a nested claim, or /realm~1roles if"},
 		{one, "key: {claim: $.user.id}, when: {claim: $.user.id}", "Pointer /user/id for"},
+		{one, bySubject + ", then: b}, {name: b, capacity: 0, key: {claim: sub}", ""},
 		{one, "key: ip, when: {claim: [/user.id, 'https://app.example/roles', kubernetes.io/namespace]}", ""},
 	} {
 		text := "jwt: {" + test.section + "}\nlimits: [{name: a, capacity: 9, window: day, " + test.limit + "}]"
@@ -108,7 +112,7 @@ func TestChangesOfClaimsAndPrefixesAreDataWarnings(t *testing.T) {
 		var configs [2]Config
 		for i, source := range sources {
 			var err error
-			configs[i], _, err = Parse("", []byte("jwt: {secret_env: GOOD}\nkeys: {k: "+source+"}\nlimits: [{name: a, key: k, capacity: 9, window: day}]"))
+			configs[i], _, err = Parse("", []byte("jwt: {secret_env: GOOD}\nkeys: {k: "+source+"}\nlimits: [{name: a, key: k, capacity: 9, window: day, when: {claim: sub}}]"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -104,12 +104,19 @@ func pathLooksLikeExpression(pattern string) bool {
 	return dotStar || hasAlternatives || regexpSyntax.MatchString(pattern)
 }
 
-func (r *reader) warnOfPattern(a at[string], path, suggestion string) {
+// rejectPattern reports a value that looks like the regular expression suggestion. The parameter
+// literal is an unambiguous way to write the value.
+func (r *reader) rejectPattern(a at[string], path, suggestion, literal string) {
 	if crdt.CheckExpression(suggestion) != nil || strings.HasPrefix(a.value, "matches:") || strings.HasPrefix(a.value, "~") {
 		suggestion = "REGEXP"
 	}
-	r.warn(a.pos, "%s: %q looks like a pattern, but is not read as one; for a regular expression, use `{matches: '%s'}`",
-		path, a.value, strings.ReplaceAll(suggestion, "'", "''"))
+	r.fail(a.pos, "%s: %q looks like a pattern, but is not read as one; for a regular expression, use `%s`, and for that exact text, `%s`",
+		path, a.value, expressionText(suggestion), literal)
+}
+
+// expressionText returns a regular expression as a condition has it in YAML.
+func expressionText(source string) string {
+	return "{matches: '" + strings.ReplaceAll(source, "'", "''") + "'}"
 }
 
 // valueExpression returns the regular expression that a value was probably meant as.

@@ -51,9 +51,21 @@ func TestAdviceOnPatterns(t *testing.T) {
 		`{host: {matches: '^a.com:8080$'}}`:            "without its port",
 		`{header: {A: {matches: /bot/i}}}`:             "delimiters",
 		`{method: PSOT}`:                               "did you mean POST?",
+		`{method: DELET}`:                              "did you mean DELETE?",
+		`{method: posts}`:                              "did you mean POST?",
+		`{method: PATCJ}`:                              "did you mean PATCH?",
+		`{path: {matches: '^/users/:id$'}}`:            "for any segment",
+		`{path: {matches: '/^\/api/'}}`:                "delimiters",
+		`{query: {a: {matches: '/^bot$/'}}}`:           "delimiters",
+		`{host: {matches: '^https://a\.com'}}`:         "only the host",
+		`{host: {matches: '^[a-z]+\.api:[0-9]+$'}}`:    "without its port",
 		`{path: /a}, unless: {path: {matches: /live}}`: "anchor it",
 
 		`{method: [PURGE, GET], host: {matches: '^(?:1|2)\.a$'}, path: {matches: [/a, '^/b?$']}}, unless: {path: {matches: '\.css$'}}`: "",
+
+		`{path: {matches: ['^/a/[^\?]+$', '^/a(\?.*)?$', '^/a(/|\?|$)', '^(/api/)?login', '/a[?]b', '/[%]20', '/[:]id', '/api/i']}}`: "",
+		`{host: {matches: ['^a\.com(:\d+)?$', '^[^/]+$', '2001:db8::1', 'db8[:]1']}, header: {A: {matches: '[/]bot/i'}}}`:            "",
+		`{method: [TRACK, COPY, LOCK, MOVE, LINK, BIND, ACL, PRI, BAN, MERGE, QUERY, REPORT, SEARCH, UPDATE, PROPPATCH]}`:            "",
 
 		`{path: {matches: "(?!a)"}}`:     "no lookaround",
 		`{path: {matches: "\bx"}}`:       "single quotes",

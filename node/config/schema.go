@@ -94,7 +94,7 @@ type keySchema struct {
 	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it counts for each value, and is rejected if it has more than four."`
 	Claim     at[string] `yaml:"claim" doc:"One bucket per value of this claim of the request's token. A name that starts with '/' is a JSON Pointer. Requires 'jwt'."`
 	Lowercase at[bool]   `yaml:"lowercase" default:"false" doc:"Convert the value to lower case, before any hashing, so that all spellings share a bucket."`
-	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header', 'query', 'cookie' or 'claim'."`
+	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. It must be stated if the name [looks like a credential](request-matching.md#credentials). Requires 'header', 'query', 'cookie' or 'claim'."`
 	IP        at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`
 	Prefix    at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
 	Prefix4   at[uint64] `yaml:"ipv4_prefix" default:"32" range:"8..32" doc:"Length of the IPv4 prefix that counts as one client. Requires 'ip', and a name under 'keys'."`

@@ -173,7 +173,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 		if err := s.read(n); err != nil {
 			r.fail(positionOf(n.GetToken()), "%s: %v", name(path), err)
 		}
-		r.adviseOnDuration(s, path)
+		r.rejectMonths(s, path)
 		return
 	}
 	if _, null := n.(*ast.NullNode); null {

@@ -33,7 +33,7 @@ func BenchmarkCheckWithToken(b *testing.B) {
 	address := harness.StartNode(b, fixture.WithFile(b, fixture.Config(b), `
 jwt: {jwks_file: `+file+`}
 limits:
-  - {name: header, key: {header: X-Key}, `+roomy+`}
+  - {name: header, key: {header: X-Key, hash: false}, `+roomy+`}
   - {name: claim, key: {claim: sub}, when: {claim: sub}, `+roomy+`}
 `)).HTTPAddr
 

@@ -29,7 +29,7 @@ import (
 )
 
 const limits = `limits:
-  - {name: site, key: {header: X-API-Key}, capacity: 1, refill_rate: 1/h, when: {path: [/orders, /grpc.health.v1.Health/Check]}}
+  - {name: site, key: {header: X-API-Key, hash: false}, capacity: 1, refill_rate: 1/h, when: {path: [/orders, /grpc.health.v1.Health/Check]}}
   - {name: login-account, capacity: 3, refill_rate: 3/15m, strict: true}`
 
 func TestMain(m *testing.M) {
@@ -105,7 +105,7 @@ func TestHTTPRecipes(t *testing.T) {
 }
 
 func TestHTTPRecipesReportStatuses(t *testing.T) {
-	const ban = `limits: [{name: site, key: {header: X-API-Key}, capacity: 1, refill_rate: 1/h, count_when: {status: [401, 404]}}]`
+	const ban = `limits: [{name: site, key: {header: X-API-Key, hash: false}, capacity: 1, refill_rate: 1/h, count_when: {status: [401, 404]}}]`
 	limiter := connect(t, process.Start(t, process.Options{Config: ban}), client.FailClosed)
 	router := gin.New()
 	limitGin(router, limiter)

@@ -20,7 +20,7 @@ const (
 version: 1
 limits:
   - {name: user, capacity: 100, refill_rate: 10, key: {header: X-User}}
-  - {name: api-key, capacity: 100, refill_rate: 10, key: {header: X-Api-Key}}
+  - {name: api-key, capacity: 100, refill_rate: 10, key: {header: X-Api-Key, hash: false}}
   - {name: org, capacity: 10000, refill_rate: 1000, key: {header: X-Org}}
   - {name: one, capacity: 100, refill_rate: 10}
   - {name: writes, capacity: 100, refill_rate: 10, key: {header: X-User}, when: {method: POST, path: /api/**}}

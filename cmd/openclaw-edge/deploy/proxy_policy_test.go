@@ -29,7 +29,7 @@ limits:
   - {name: private, key: ip, capacity: 100, refill_rate: 1/d, unless: {path: /public/**}}
   - {name: tenants, key: ip, capacity: 100, refill_rate: 1/d, when: {host: "*.shop.example"}}
   - {name: free, key: ip, capacity: 100, refill_rate: 1/d, when: {header: {X-Tier: free}}}
-  - {name: by-query, key: {query: api_key}, capacity: 2, refill_rate: 1/d, when: {path: /public/feed}}
+  - {name: by-query, key: {query: api_key, hash: false}, capacity: 2, refill_rate: 1/d, when: {path: /public/feed}}
   - {name: by-cookie, key: {cookie: session, hash: true}, capacity: 2, refill_rate: 1/d, when: {path: /public/cart}}
   - {name: open, key: ip, capacity: unlimited}
 groups:

@@ -18,7 +18,7 @@ const visitorLimits = `limits:
   - {name: probes, key: ip, capacity: 0, when: {path: /wp-admin/**}}
   - {name: addresses, key: ip, capacity: 0, when: {query: {q: {matches: '^[0-9]+([.][0-9]+){3}$'}}}}
   - {name: banned, key: ip, capacity: 0, when: {cookie: {tier: banned}}}
-  - {name: sessions, key: {cookie: sid}, capacity: 1000000, window: lifetime, when: {cookie: sid}}
+  - {name: sessions, key: {cookie: sid, hash: false}, capacity: 1000000, window: lifetime, when: {cookie: sid}}
 groups: {site: [routes, probes, addresses, banned, sessions]}
 `
 

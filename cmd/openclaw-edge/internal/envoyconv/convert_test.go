@@ -67,6 +67,21 @@ func TestOutputMatchesGoldenFileAndSchema(t *testing.T) {
 	}
 }
 
+func TestACredentialIsHashed(t *testing.T) {
+	const limit = "rate_limit: {unit: day, requests_per_unit: 1}"
+	for descriptor, want := range map[string]bool{
+		"{key: api_key, " + limit + "}":                                   true,
+		"{key: authorization, descriptors: [{key: path, " + limit + "}]}": true,
+		"{key: api_key, value: demo, " + limit + "}":                      false,
+		"{key: generic_key, " + limit + "}":                               false,
+	} {
+		got, err := convertText(t, "domain: d\ndescriptors: ["+descriptor+"]")
+		if err != nil || bytes.Contains(got, []byte("hash: true")) != want {
+			t.Errorf("%s: %v\n%s", descriptor, err, got)
+		}
+	}
+}
+
 func TestErrorsNameLineAndCause(t *testing.T) {
 	seeds.SkipSlow(t)
 	const head = "domain: d\ndescriptors:\n"

@@ -80,13 +80,17 @@ func limitFieldsOf(r *rule) string {
 	}
 	// The key of a limit without a key setting has the name "key". A descriptor entry of that name
 	// would then select the bucket on its own, and the other entries would be ignored. To prevent
-	// that, give the key a name that no entry has.
-	if len(r.Match) > 1 && slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, "key") }) {
+	// that, give the key a name that no entry has. A credential needs a key setting for its hash.
+	hash := ""
+	if slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return e.HasCredential() }) {
+		hash = ", hash: true"
+	}
+	if hash != "" || len(r.Match) > 1 && slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, "key") }) {
 		name := "X-Envoy-Descriptor"
 		for slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return strings.EqualFold(e.Key, name) }) {
 			name += "s"
 		}
-		text += ", key: {header: " + name + "}"
+		text += ", key: {header: " + name + hash + "}"
 	}
 	return text
 }

@@ -26,8 +26,8 @@ api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
 keys:
   user: {header: X-User-ID}
   org: {header: X-Org}
-  session: {cookie: session}
-  apikey: {query: key}
+  session: {cookie: session, hash: false}
+  apikey: {query: key, hash: false}
 limits:
   - {name: site, key: ip, capacity: 4, window: lifetime}
   - {name: uploads, key: user, capacity: 1, refill_rate: 1/h}

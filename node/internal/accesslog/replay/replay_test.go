@@ -68,7 +68,7 @@ func TestSettingsOfALimit(t *testing.T) {
 		"capacity: 1, window: hour":                                                   unknown,
 		"capacity: 1, window: hour, key: {query: other}":                              unknown,
 		"capacity: 1, window: hour, key: {header: X-Other}":                           unknown,
-		"capacity: 1, window: hour, key: {cookie: sid}":                               unknown,
+		"capacity: 1, window: hour, key: {cookie: sid, hash: false}":                  unknown,
 		"capacity: 1, window: hour, key: ip, when: {host: example.com}":               unknown,
 		"capacity: 1, window: hour, key: ip, unless: {header: X-Other}":               unknown,
 		"capacity: 1, window: hour, key: ip, counts: tokens":                          unknown,

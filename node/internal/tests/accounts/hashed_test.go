@@ -148,7 +148,7 @@ func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 const hexSecret = "00000000000000000000000000000001"
 
 func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
-	harness.Story(t, 2, strings.ReplaceAll(hashedLimits, ", hash: true", ""), func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 2, strings.ReplaceAll(hashedLimits, "hash: true", "hash: false"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, customer := nodes[1], "x-key="+hexSecret
 		nodes[0].OK("PUT /-/plans/" + customer + "?plan=pro")
 		a.Want("GET /-/plans", customer)
@@ -198,7 +198,7 @@ func TestAnErasureByHashCoversOneCustomer(t *testing.T) {
 }
 
 func TestAccountsFromBeforeHashingAreExportedAndErasedByHash(t *testing.T) {
-	plain := strings.ReplaceAll(hashedLimits, ", hash: true", "")
+	plain := strings.ReplaceAll(hashedLimits, "hash: true", "hash: false")
 	for _, c := range [][2]string{{"ann", "ann"}, {hexSecret, hexSecret}, {hexSecret, "sha256:" + hashOf(hexSecret)}} {
 		harness.Story(t, 1, plain, func(_ *memnet.Network, nodes []*harness.Operator) {
 			a, customer := nodes[0], "x-key="+c[0]
@@ -254,7 +254,7 @@ func TestAnImportedUsageExportNamesCustomersByHash(t *testing.T) {
 }
 
 func TestAPlanCanBeLoadedUnderAHashBeforeHashing(t *testing.T) {
-	harness.Story(t, 1, strings.ReplaceAll(hashedLimits, ", hash: true", ""), func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 1, strings.ReplaceAll(hashedLimits, "hash: true", "hash: false"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, hash, secret := nodes[0], "x-key="+hashOf("ann"), "x-key="+hexSecret
 		a.OK("PUT /-/plans/"+hash+"?plan=pro", "PUT /-/plans/"+secret+"?plan=pro", "POST /v1/take/quota?"+secret)
 		a.Reload(2, hashedLimits)

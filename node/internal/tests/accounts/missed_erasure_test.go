@@ -141,13 +141,13 @@ func TestErasedUsageThatWasSetAsideDoesNotReturnFromADisk(t *testing.T) {
 
 func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
 	seeds.SkipSlow(t)
-	const plain = "limits: [{name: quota, key: {header: X-Key}, capacity: 100, window: lifetime}]"
+	const plain = "limits: [{name: quota, key: {header: X-Key, hash: false}, capacity: 100, window: lifetime}]"
 	for i := range 4 {
 		writer, secret := i%2*2, []string{"hunter2", hexSecret}[i/2]
 		harness.Story(t, 3, plain, func(net *memnet.Network, nodes []*harness.Operator) {
 			key := nodes[0].KeyNames()[0]
 			nodes[0].OK("PUT /-/plans/" + key + "=" + secret + ` {"blocked":"unpaid"}`)
-			nodes[0].Reload(2, strings.Replace(plain, "X-Key", "X-Key, hash: true", 1))
+			nodes[0].Reload(2, strings.Replace(plain, "hash: false", "hash: true", 1))
 			time.Sleep(time.Second)
 			harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(8 * time.Second)

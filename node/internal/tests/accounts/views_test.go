@@ -125,7 +125,7 @@ func TestViewsTellAPartitionFromUsage(t *testing.T) {
 }
 
 func TestAKeyThatBecomesHashedIsNoLongerShown(t *testing.T) {
-	harness.Story(t, 1, "limits: [{name: quota, key: {header: Token}, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+	harness.Story(t, 1, "limits: [{name: quota, key: {header: Token, hash: false}, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.OK("PUT /-/plans/token=sk-secret?blocked=leaked")
 		a.Reload(2, "limits: [{name: quota, key: {header: Token, hash: true}, capacity: 100, window: day}]")

@@ -11,7 +11,7 @@ import (
 
 func TestTheLargestTokenCountsInEveryFrontEnd(t *testing.T) {
 	for setting, header := range map[string]string{"audience: api": "Authorization: Bearer ", "audience: api, cookie: session": "Cookie: session="} {
-		s := startWithClaims(t, "audience: api", setting)
+		s := startWithClaims(t, "audience: api", setting, ruleByToken, "")
 		token := ""
 		for size := 12_300; token == "" || len(token) > 16<<10; size -= 10 {
 			token = s.key.Sign(t, issuer.Claims{"sub": "ann", "groups": strings.Repeat("g", size)})
@@ -29,8 +29,7 @@ func TestTheLargestTokenCountsInEveryFrontEnd(t *testing.T) {
 
 // One jwt section serves proxies, which copy Authorization, and middleware, which does not.
 func TestNamingTheCopyOfAuthorizationKeepsTheOriginal(t *testing.T) {
-	s := startWithClaims(t, "audience: api", "audience: api, header: x-client-authorization", "headers: [", "headers: [X-Client-Authorization, ",
-		"    token: [{match: [{key: authorization}], limit: site}]\n", "")
+	s := startWithClaims(t, "audience: api", "audience: api, header: x-client-authorization", "headers: [", "headers: [X-Client-Authorization, ", ruleByToken, "")
 	ann := s.bearer(issuer.Claims{"sub": "ann"})
 	copied := strings.Replace(ann, "|", "|X-Client-", 1)
 	for way, send := range s.everyWay(t) {

@@ -33,8 +33,10 @@ envoy:
   domains:
     edge: [{match: [{key: remote_address}], prefix: true, headers: [Authorization, Cookie], limit: site}]
     verified: [{match: [{key: remote_address}], prefix: true, headers: [user, Authorization], limit: site}]
-    token: [{match: [{key: authorization}], limit: site}]
-`
+` + ruleByToken
+
+// ruleByToken is valid only if the token is in Authorization. Otherwise that header would become a key.
+const ruleByToken = "    token: [{match: [{key: authorization}], limit: site}]\n"
 
 // signedIn is a node with claimsYAML, and its issuer.
 type signedIn struct {
@@ -117,7 +119,7 @@ func TestClaimsSelectLimitsAndKeysInEveryFrontEnd(t *testing.T) {
 }
 
 func TestATokenInACookie(t *testing.T) {
-	s := startWithClaims(t, "audience: api", "audience: api, cookie: session")
+	s := startWithClaims(t, "audience: api", "audience: api, cookie: session", ruleByToken, "")
 	for way, send := range s.ways(t) {
 		token := s.key.Sign(t, issuer.Claims{"sub": "ann"})
 		for headers, want := range map[string]string{"|Cookie: a=b; session=" + token: "members", "|Authorization: Bearer " + token: "anonymous"} {

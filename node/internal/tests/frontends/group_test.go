@@ -38,7 +38,6 @@ envoy:
     edge:
       - {match: [{key: user}, {key: org}], limit: chat}
       - {match: [{key: remote_address}], limit: all}
-      - {match: [{key: gpu}], limit: gpus}
 `
 
 func groupNode(t *testing.T) harness.Running {

@@ -35,7 +35,7 @@ limits: [{name: site, key: session, capacity: 100, window: lifetime}]
 
 func TestARepeatedCookieIsRetriedAndRefundedForEachValue(t *testing.T) {
 	f := startFrontEnds(t, `
-keys: {session: {cookie: sid}}
+keys: {session: {cookie: sid, hash: false}}
 limits:
   - {name: plain, key: session, capacity: 100, window: lifetime}
   - {name: member, key: session, capacity: 100, window: lifetime}

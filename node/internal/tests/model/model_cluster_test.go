@@ -53,6 +53,7 @@ func newCluster(t *testing.T, net *memnet.Network, nodes int, seeds rand.Source)
 // parse sets the config for later starts.
 func (c *cluster) parse(yaml string) (err error) {
 	c.config, _, err = config.Parse("", []byte(yaml))
+	restoreRejected(&c.config)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 
@@ -290,7 +291,7 @@ const keysYAML = `keys:
   user: {header: X-User, lowercase: true}
   apikey: {header: X-Api-Key, hash: true}
   email: {query: login, lowercase: true, hash: true}
-  session: {cookie: sid}
+  session: {cookie: sid, hash: false}
   tenant: {host: true}
 `
 
@@ -313,7 +314,11 @@ func configFile(c model.Config, version int) string {
 		for _, name := range entries {
 			match += ", {key: " + name + "}"
 		}
-		rules = append(rules, fmt.Sprintf("{match: [%s], limit: %s, charge: %t}", match, target, kind == envoyCharge))
+		action := fmt.Sprintf("limit: %s, charge: %t", target, kind == envoyCharge)
+		if slices.ContainsFunc(c.Resolve(target), func(l model.Limit) bool { return l.InFlight || isGlobalBan(l) }) {
+			action = "exempt: true" // see restoreRejected
+		}
+		rules = append(rules, fmt.Sprintf("{match: [%s], %s}", match, action))
 	}
 	for _, l := range c.Limits {
 		rule(envoyTake, l.Name)
@@ -325,6 +330,23 @@ func configFile(c model.Config, version int) string {
 		rule(envoyDescribe, name)
 	}
 	return fmt.Sprintf("version: %d\n%s%senvoy: {domains: {%s: %s}}\n", version, keysYAML, configYAML(c), envoyDomain, yamlList("%s", rules))
+}
+
+func isGlobalBan(l model.Limit) bool { return l.IsBan() && len(l.Key) == 0 }
+
+// restoreRejected adds what configFile leaves out because a file may not say it: the key of a global
+// ban, and Envoy rules for concurrency limits. A node can still get such limits from a peer or a store.
+func restoreRejected(c *config.Config) {
+	for i := range c.Limits {
+		if d := &c.Limits[i]; d.CountWhen != nil && d.Key == "" {
+			d.Key = "global"
+		}
+	}
+	for i := range c.Envoy[envoyDomain] {
+		if rule := &c.Envoy[envoyDomain][i]; rule.Limit == "" {
+			rule.Limit, rule.Charge = rule.Match[0].Value, rule.Match[0].Key == envoyCharge
+		}
+	}
 }
 
 // configYAML returns the sections limits, groups and plans.
@@ -348,7 +370,8 @@ func configYAML(c model.Config) string {
 }
 
 func limitYAML(l model.Limit) string {
-	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
+	key := when(!isGlobalBan(l), "key: "+cmp.Or(yamlList("%s", l.Key), "global")+", ") // see restoreRejected
+	text := fmt.Sprintf("{name: %s, %s%s", l.Name, key, sizeYAML(l.Size))
 	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
 	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true") + when(l.Then != "", ", then: "+l.Then)
 	text += slidingYAML(l.Sliding) + countWhenYAML(l.CountWhen) + when(l.TTL > 0, ", ttl: "+l.TTL.String())

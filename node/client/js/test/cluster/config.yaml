@@ -1,6 +1,6 @@
 version: 1
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
-keys: {user: {header: X-User-ID}, org: {header: X-Org}, session: {cookie: sid}}
+keys: {user: {header: X-User-ID}, org: {header: X-Org}, session: {cookie: sid, hash: false}}
 groups: {site: [login, cart]}
 limits:
   - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
