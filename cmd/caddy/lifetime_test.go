@@ -73,6 +73,7 @@ func TestAFailedReloadChangesNothing(t *testing.T) {
 		"unknown option":                      caddyfile(edge(""), "openclaw_limit site {\nfail_close\n}"),
 		"use openclaw_user_limit":             caddyfile(edge(""), "openclaw_limit site {\nkey {http.auth.user.id}\n}"),
 		"has no placeholder":                  caddyfile(edge(""), "openclaw_limit site {\nkey ip\n}"),
+		"{header: X-API-Key, hash: true}":     caddyfile(edge(""), "openclaw_limit site {\nkey {header.X-API-Key}\n}"),
 		"http is repeated":                    caddyfile(edge("http $API"), limited),
 		"without a gossip address":            caddyfile(edge("join $GOSSIP"), limited),
 		"restart Caddy":                       caddyfile(edge("region other"), limited),

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -37,6 +39,9 @@ func (Handler) CaddyModule() caddy.ModuleInfo {
 	return caddy.ModuleInfo{ID: "http.handlers.openclaw_limit", New: func() caddy.Module { return new(Handler) }}
 }
 
+// requestValue matches the placeholder of a header, a cookie or a query parameter.
+var requestValue = regexp.MustCompile(`\{http\.request\.(header|cookie|uri\.query)\.([^{}]+)\}`)
+
 // Provision implements caddy.Provisioner.
 func (h *Handler) Provision(ctx caddy.Context) error {
 	loaded, err := ctx.App(appName)
@@ -45,6 +50,12 @@ func (h *Handler) Provision(ctx caddy.Context) error {
 	}
 	if h.Key != "" && !strings.Contains(h.Key, "{http.") {
 		return fmt.Errorf("the key %q has no placeholder for the request, so all clients would share one bucket; check its spelling, or omit it to use the limit's own key", h.Key)
+	}
+	for _, found := range requestValue.FindAllStringSubmatch(h.Key, -1) {
+		if config.IsCredentialName(found[2]) {
+			return fmt.Errorf("the key %q appears to contain a credential, and bucket keys are replicated, stored and displayed; omit it, and give the limit "+
+				"the key {%s: %s, hash: true}, or hash: false to keep the values in clear text", h.Key, strings.TrimPrefix(found[1], "uri."), found[2])
+		}
 	}
 	app := loaded.(*App)
 	h.mark = "openclaw_limit " + h.Limit + " " + h.Key
