@@ -21,6 +21,7 @@ and LIMIT.refill_rate to override a rate. An empty cell changes nothing, and "-"
     initech,-,card declined,
 
 An override can have an expiry in its cell, as in "250000 for 7d" or "250000 until 2030-01-31".
+An unknown column is an error, unless it is a description such as notes, or its name starts with #.
 If any row is invalid, the error names its line and nothing is applied.
 
 The file may be UTF-8 or UTF-16, with commas, semicolons or tabs, a sep= line, title rows, blank rows, and headers in any letter case.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 )
 
 var (
@@ -50,6 +51,8 @@ func (h *header) readHeader(cells []string) (found bool, err error) {
 	for i, name := range names {
 		switch column := slices.Index(columns, name); {
 		case name == "":
+		case column < 0 && !sheet.IsComment(name) && !h.isRedundant(name):
+			return true, fmt.Errorf("unknown column %.64q; every row counts in full, whatever it says, so %s", strings.TrimSpace(cells[i]), sheet.UnknownColumn)
 		case column < 0:
 			h.ignored = append(h.ignored, strings.TrimSpace(cells[i]))
 		case slices.Index(names, name) < i:
@@ -59,6 +62,13 @@ func (h *header) readHeader(cells []string) (found bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// isRedundant reports whether a column adds nothing to its row: it says when a vote was cast, or is
+// computed from the totals.
+func (h *header) isRedundant(name string) bool {
+	return slices.Contains([]string{"date", "time", "timestamp"}, name) ||
+		h.hasTotals && slices.Contains([]string{"votes", "score", "wilson_lower_bound"}, name)
 }
 
 // cell returns the text of a row in one of voteColumns or totalColumns. Cells that are missing at

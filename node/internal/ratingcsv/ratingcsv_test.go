@@ -58,6 +58,7 @@ func TestErrorsAndWarningsNameTheLine(t *testing.T) {
 	for _, c := range [][2]string{
 		{"a,ann,1", "the file has no header"},
 		{"subject,user,vote", `line 1: the header has no column "rater"`},
+		{"subject,rater,vote,deleted", `line 1: unknown column "deleted"`},
 		{"subject,up,dwon", `line 1: the header has no column "down"`},
 		{"subject,up,down,rater,vote", "line 1: the header has columns for both"},
 		{"subject,up,down,Up", `line 1: the column "up" appears twice`},

@@ -13,16 +13,10 @@ import (
 // "250000 for 7d".
 var withExpiry = regexp.MustCompile(`(?i)^(.+?)\pZ+(for|until)\pZ+(.+)$`)
 
-var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|expires_at)$`)
+// expiryColumn matches the name of a column that seems to be meant as an expiry.
+var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expir[a-z]*|ends?|ttl|valid)($|[ ._-])`)
 
-// warnOfExpiryColumns warns about an ignored column that seems to be meant as the expiry of the
-// file's overrides.
-func (h *header) warnOfExpiryColumns() {
-	hasOverrides := slices.ContainsFunc(h.columns, func(c column) bool { return c.role == capacityColumn || c.role == rateColumn })
-	if i := slices.IndexFunc(h.ignored, expiryColumn.MatchString); i >= 0 && hasOverrides {
-		h.Warn(h.HeaderLine, `the column %.64q sets no expiry; an override is permanent unless its own cell has one, as in "250000 until 2030-01-31"`, h.ignored[i])
-	}
-}
+const expiryAdvice = `write the expiry of an override in its own cell, as in "250000 until 2030-01-31", and that of a block in blocked_until; plans do not expire`
 
 // cutExpiry moves a cell's expiry, if it has one, to the override, and returns the number.
 func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {

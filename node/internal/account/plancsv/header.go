@@ -90,20 +90,13 @@ func (s Schema) column(cell string) column {
 	return column{rateColumn, match(m[1], s.Limits)}
 }
 
-// check rejects a header that is ambiguous or looks misspelled, and notes the columns that are ignored.
+// check rejects a header that is ambiguous or has an unknown column, and notes the columns that are ignored.
 func (h *header) check(cells []string) error {
-	known := slices.Concat([]string{"plan", "blocked", "blocked_for", "blocked_until"}, h.Limits)
 	for i, c := range h.columns {
 		name := strings.TrimSpace(cells[i])
 		if c.role == ignoredColumn {
-			// Report a likely typo, unless the file also has the correctly spelled column.
-			near := api.Nearest(strings.ToLower(name), known)
-			isHarmless := name == "" || name == "then" || slices.Contains(api.UsageColumns(), name)
-			if !isHarmless && near != "" && !slices.Contains(h.columns, h.column(near)) {
-				return fmt.Errorf("unknown column %.64q; did you mean %q? Otherwise rename or delete it", name, near)
-			}
-			if name != "" {
-				h.ignored = append(h.ignored, name)
+			if err := h.ignore(name, cells); err != nil {
+				return err
 			}
 			continue
 		}
@@ -113,6 +106,36 @@ func (h *header) check(cells []string) error {
 		}
 	}
 	return nil
+}
+
+// ignore notes a column without a role, or returns an error if the file may be meant to set
+// something with it.
+func (h *header) ignore(name string, cells []string) error {
+	if name == "" {
+		return nil
+	}
+	near := api.Nearest(strings.ToLower(name), slices.Concat([]string{"plan", "blocked", "blocked_for", "blocked_until"}, h.Limits))
+	switch {
+	case strings.HasPrefix(name, "#") || isExported(name, cells):
+	case near != "" && !slices.Contains(h.columns, h.column(near)):
+		return fmt.Errorf("unknown column %.64q; did you mean %q? Otherwise %s", name, near, sheet.UnknownColumn)
+	case expiryColumn.MatchString(name):
+		return fmt.Errorf("the column %.64q sets no expiry; %s. Then %s", name, expiryAdvice, sheet.UnknownColumn)
+	case !sheet.IsComment(name):
+		return fmt.Errorf("unknown column %.64q; name it plan, blocked, or after one of the limits (%s). Otherwise %s", name, list(h.Limits), sheet.UnknownColumn)
+	}
+	h.ignored = append(h.ignored, name)
+	return nil
+}
+
+// isExported reports whether a column without a role is one that an export writes: a figure of the
+// usage export, or an override in the list of plans whose limit has been removed.
+func isExported(name string, cells []string) bool {
+	if name == "then" || slices.Contains(api.UsageColumns(), name) {
+		return slices.Contains(cells, "used")
+	}
+	isPlanList := len(cells) > len(fixedColumns) && slices.Equal(cells[:len(fixedColumns)], fixedColumns)
+	return isPlanList && (strings.HasSuffix(name, ".capacity") || strings.HasSuffix(name, ".refill_rate"))
 }
 
 // match returns the element of names that equals text, ignoring case unless there is an exact

@@ -49,7 +49,7 @@ const (
 // File is the result of parsing a CSV file.
 type File struct {
 	Rows     []Row    // one for each customer with a change
-	Ignored  []string // names of the columns that were not recognized
+	Ignored  []string // names of the columns that have no effect
 	Warnings []string // messages about cells that may have been misread
 }
 
@@ -94,7 +94,6 @@ func Read(in io.Reader, schema Schema) (_ *File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	h.warnOfExpiryColumns()
 	rows, badLine := h.rows()
 	file := &File{Ignored: h.ignored}
 	file.Rows, err = h.withoutRepeats(rows) // this error takes precedence over badLine, because these rows come earlier in the file

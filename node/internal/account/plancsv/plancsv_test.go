@@ -86,18 +86,20 @@ func TestSpreadsheetVariantsGiveTheSameRows(t *testing.T) {
 
 func TestCells(t *testing.T) {
 	for text, want := range map[string]string{
-		"org,plan,blocked,daily\na,-,-,-\nb,,,":           "org=a plan: blocked: daily:,",
-		"org,daily\na,0\nb,Unlimited\nc,0.00":             "org=a daily:0, | org=b daily:unlimited, | org=c daily:0,",
-		"org,blocked,Blocked for\na,x,7d\nb,x,-\nc,no,1h": "org=a blocked:blocked for:7d | org=b blocked:blocked | org=c blocked:",
-		"org,blocked_until\na,2030-01-01T00:00:00Z":       "org=a until:2030-01-01T00:00:00Z",
-		"org,blocked\na,FALSE\nb,TRUE":                    "org=a blocked: | org=b blocked:blocked",
-		"org,plan\n'=1+1,pro\n't,pro":                     "org==1+1 plan:pro | org='t plan:pro",
-		"org;burst;Burst refill rate\na;200;0,5/S":        "org=a burst:200,0.5/s",
-		"org,burst.refill_rate,daily.capacity\na,10/m,7":  "org=a burst:,10/m daily:7,",
-		"org,daily\na,\"250,000\"\nb,1 000\nc,12.00":      "org=a daily:250000, | org=b daily:1000, | org=c daily:12,",
-		"org,burst.refill_rate\na,5E-05":                  "org=a burst:,0.00005",
-		"org;daily\na;1.250.000\nb;1.000,00":              "org=a daily:1250000, | org=b daily:1000,",
-		"Company,user,plan,Notes\nAcme Inc.,ann,pro,call": "user=ann plan:pro | ignored[Company Notes]",
+		"org,plan,blocked,daily\na,-,-,-\nb,,,":                            "org=a plan: blocked: daily:,",
+		"org,daily\na,0\nb,Unlimited\nc,0.00":                              "org=a daily:0, | org=b daily:unlimited, | org=c daily:0,",
+		"org,blocked,Blocked for\na,x,7d\nb,x,-\nc,no,1h":                  "org=a blocked:blocked for:7d | org=b blocked:blocked | org=c blocked:",
+		"org,blocked_until\na,2030-01-01T00:00:00Z":                        "org=a until:2030-01-01T00:00:00Z",
+		"org,blocked\na,FALSE\nb,TRUE":                                     "org=a blocked: | org=b blocked:blocked",
+		"org,plan\n'=1+1,pro\n't,pro":                                      "org==1+1 plan:pro | org='t plan:pro",
+		"org;burst;Burst refill rate\na;200;0,5/S":                         "org=a burst:200,0.5/s",
+		"org,burst.refill_rate,daily.capacity\na,10/m,7":                   "org=a burst:,10/m daily:7,",
+		"org,daily\na,\"250,000\"\nb,1 000\nc,12.00":                       "org=a daily:250000, | org=b daily:1000, | org=c daily:12,",
+		"org,burst.refill_rate\na,5E-05":                                   "org=a burst:,0.00005",
+		"org;daily\na;1.250.000\nb;1.000,00":                               "org=a daily:1250000, | org=b daily:1000,",
+		"org,plan,#expires\na,pro,2030":                                    "org=a plan:pro | ignored[#expires]",
+		"customer,plan,blocked,blocked_until,gone.capacity\norg=a,pro,,,5": "org=a plan:pro | ignored[gone.capacity]",
+		"Company,user,plan,Notes\nAcme Inc.,ann,pro,call":                  "user=ann plan:pro | ignored[Company Notes]",
 	} {
 		if got := describe(text, schema); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
@@ -117,6 +119,11 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"org,tier":                         "line 1: the header has no column to import",
 		"org,plan,dayly":                   `line 1: unknown column "dayly"; did you mean "daily"?`,
 		"org,blocked,blocked_unti":         `did you mean "blocked_until"?`,
+		"org,daily,daily.until":            `line 1: the column "daily.until" sets no expiry`,
+		"org,blocked,Expires":              `line 1: the column "Expires" sets no expiry`,
+		"org,plan,Ablauf":                  `line 1: unknown column "Ablauf"`,
+		"org,plan,capacity":                `line 1: unknown column "capacity"`,
+		"org,plan,gone.capacity":           `line 1: unknown column "gone.capacity"`,
 		"org,user,plan":                    `line 1: the columns "org" and "user" set the same field`,
 		"org,plan,Plan":                    `line 1: the columns "plan" and "Plan"`,
 		"title\n\norg,plan\n\n,pro":        "line 5: the customer is missing",
@@ -245,15 +252,12 @@ func FuzzRead(f *testing.F) {
 }
 
 func TestExpiriesAsPeopleTypeThem(t *testing.T) {
-	file, err := Read(strings.NewReader("org,daily,daily.until\na,5\u00a0for\u00a07d,2030-01-31"), schema)
+	file, err := Read(strings.NewReader("org,daily\na,5\u00a0for\u00a07d"), schema)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if o := file.Rows[0].Overrides[0]; o.Capacity != "5" || o.For != "7d" {
 		t.Errorf("override %+v", o)
-	}
-	if len(file.Warnings) != 1 || !strings.HasPrefix(file.Warnings[0], `line 1: the column "daily.until" sets no expiry`) {
-		t.Errorf("warnings %q", file.Warnings)
 	}
 }
 
