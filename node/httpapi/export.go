@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -103,9 +102,6 @@ func encodeRows(stream *gob.Encoder, rows iter.Seq[api.Used]) {
 		batch = batch[:0]
 	}
 	for u := range rows {
-		if !utf8.ValidString(u.Key) {
-			u.Key = string([]rune(u.Key)) // replaces each invalid byte with U+FFFD, as JSON does
-		}
 		batch = append(batch, u)
 		if len(batch) == cap(batch) {
 			flush()

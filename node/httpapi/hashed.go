@@ -9,9 +9,10 @@ import (
 	"github.com/openclaw/edge/node/internal/account/plancsv"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/limiter"
 )
 
-// For a hashed key, a value of 32 hex digits is ambiguous: it may be a secret or the hash of one.
+// For a hashed key, a value of 32 or 64 hex digits is ambiguous: it may be a secret or the hash of one.
 // If neither reading matches a known customer, as at a signup, the value is read as a secret. The
 // caller may have meant a hash, so responses say how the value was read.
 
@@ -23,11 +24,40 @@ func readAs(assumedSecret bool) string {
 	return ""
 }
 
-// assumesSecret calls account.AssumesSecret before a write. It first waits until the node has
-// started, because a starting node does not know all customers yet.
-func (s *API) assumesSecret(ctx context.Context, name, value string) (bool, error) {
-	err := account.AwaitStart(ctx, s.accounts)
-	return account.AssumesSecret(s.accounts, name, value), err
+// resolveCustomer prepares the value of a customer for a write, and reports whether it is only
+// assumed to be a secret. It first waits until the node has started, because a starting node does
+// not know all customers yet.
+func (s *API) resolveCustomer(ctx context.Context, name string, value *string) (assumed bool, err error) {
+	if err := account.AwaitStart(ctx, s.accounts); err != nil || !account.AssumesSecret(s.accounts, name, *value) {
+		return false, err
+	}
+	return len(s.resolveHidden(name, []*string{value})) > 0, nil
+}
+
+// resolveHidden takes values for which account.AssumesSecret is true, and looks for their customers
+// in the buckets that only a scan finds. It makes the hashes of such customers explicit, and returns
+// the values that still match nobody.
+func (s *API) resolveHidden(name string, values []*string) (unknown []*string) {
+	found := map[string]bool{}
+	secret := func(value string) string { return string(key.AppendHash(nil, value)) }
+	for _, value := range values {
+		found[key.Digest(*value)], found[secret(*value)] = false, false
+	}
+	limiter.EachHiddenCustomer(s.Limiter, name, func(value string) {
+		if _, wanted := found[value]; wanted {
+			found[value] = true
+		}
+	})
+	for _, value := range values {
+		switch digest := key.Digest(*value); {
+		case found[secret(*value)]:
+		case digest != "" && found[digest]:
+			*value = key.HashPrefix + digest
+		default:
+			unknown = append(unknown, value)
+		}
+	}
+	return unknown
 }
 
 // confirmSecret resolves the customer of a top-up again if the first attempt found no known
@@ -51,20 +81,27 @@ func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 		return err
 	}
 	isExport := slices.Contains(file.Ignored, "used") && slices.Contains(file.Ignored, "topped_up")
-	var secrets, hashes []int
+	byKey, lines := map[string][]*string{}, map[*string]int{}
 	for i := range file.Rows {
-		switch row := &file.Rows[i]; {
-		case !account.AssumesSecret(s.accounts, row.Key, row.Value):
-		case isExport && key.IsHash(row.Value):
-			row.Value, hashes = key.HashPrefix+row.Value, append(hashes, row.Line)
-		default:
-			secrets = append(secrets, row.Line)
+		if row := &file.Rows[i]; account.AssumesSecret(s.accounts, row.Key, row.Value) {
+			byKey[row.Key] = append(byKey[row.Key], &row.Value)
+			lines[&row.Value] = row.Line
+		}
+	}
+	var secrets, hashes []int
+	for name, values := range byKey {
+		for _, value := range s.resolveHidden(name, values) {
+			if isExport && key.IsHash(*value) {
+				*value, hashes = key.HashPrefix+*value, append(hashes, lines[value])
+			} else {
+				secrets = append(secrets, lines[value])
+			}
 		}
 	}
 	warn := func(lines []int, reading, advice string) {
 		if len(lines) > 0 {
 			file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: the hex digits match no known customer, and were read as %s (%d of %d rows); %s",
-				lines[0], reading, len(lines), len(file.Rows), advice))
+				slices.Min(lines), reading, len(lines), len(file.Rows), advice))
 		}
 	}
 	warn(secrets, "the secret key", "if they are a hash, write sha256:HASH")

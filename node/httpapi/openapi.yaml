@@ -26,8 +26,9 @@ info:
 
     ## Hashes without a prefix
 
-    For a key with `hash: true`, a named value of 32 lower-case hex digits without `sha256:` may be a secret or a hash. The node looks for a customer
-    with a bucket or a top-up in the current or previous window, or with a plan, block or override:
+    For a key with `hash: true`, a value of 32 or 64 hex digits without `sha256:` may be a secret or a hash. The digits may be in either case, and
+    pasted with `0x`, `sha256-` or the dash that `sha256sum` appends. The node looks for a customer with a bucket or a top-up in the current or previous
+    window, or with a lockout, plan, block or override:
 
     | The node knows a customer | Top-up, plan, block or override | Erasure, or removal of a plan, block or override | Query or reset |
     | --- | --- | --- | --- |
@@ -38,7 +39,7 @@ info:
 
     If it knows neither, the response has `"read_as":"secret"`, and an import has a warning. Billing systems must write hashes with `sha256:`.
 
-    Without the prefix, 64 digits or upper-case digits are always the secret. An import that has the columns `used` and `topped_up`, as a usage export does,
+    In the path of a bucket, 32 lower-case digits are the hash, unless the node knows a customer only with this secret. An import that has the columns `used` and `topped_up`, as a usage export does,
     reads 32 unknown digits as a hash.
 servers: [{url: /}]
 tags:

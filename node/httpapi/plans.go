@@ -178,7 +178,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if c.Key, c.Value, err = s.customerPath(r, rest); err != nil {
 		return 0, err
 	}
-	assumed, err := s.assumesSecret(r.Context(), c.Key, c.Value)
+	assumed, err := s.resolveCustomer(r.Context(), c.Key, &c.Value)
 	if err != nil {
 		return 0, err
 	}
@@ -217,6 +217,9 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	key, value, err := s.customerPath(r, rest)
 	if err == nil {
 		err = noParams(w, r)
+	}
+	if err == nil {
+		_, err = s.resolveCustomer(r.Context(), key, &value)
 	}
 	if err != nil {
 		return 0, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -64,6 +65,31 @@ func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 // responses.
 func (n *Limiter) HasBucket(key, value string) bool {
 	return n.anyWindow(key, func(l *Limit) bool { return n.has(l, value) })
+}
+
+// EachHiddenCustomer calls visit with the values of a key name that HasBucket cannot look up: those
+// in the buckets of limits with several parts or caller-supplied sizes, and in lockouts. It reads
+// all these buckets. It is a function because node.Node would promote a method into its public API.
+func EachHiddenCustomer(n *Limiter, name string, visit func(value string)) {
+	for _, l := range n.store.InForce().All {
+		at := slices.IndexFunc(l.Keys, func(other string) bool { return strings.EqualFold(other, name) })
+		if at < 0 {
+			continue
+		}
+		hiding := []*Limit{l.Locks}
+		if len(l.Keys) > 1 || l.Sized() {
+			hiding = append(hiding, l, l.Previous())
+		}
+		for _, held := range slices.DeleteFunc(hiding, func(held *Limit) bool { return held == nil }) {
+			var room [key.MaxParts]string
+			n.store.Keys(held, 0, func(bucket string) bool {
+				if parts := key.Split(len(l.Keys), held.Shown(bucket), room[:0]); at < len(parts) {
+					visit(parts[at])
+				}
+				return true
+			})
+		}
+	}
 }
 
 // KnowsCustomer is like HasBucket, but is also true for a customer that has or had an account, or

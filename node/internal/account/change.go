@@ -159,7 +159,7 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 		if network := s.networkOf(key, value); network.isWide() { // the network goes first, because responses show values[0]
 			values = slices.Insert(slices.DeleteFunc(values, func(v string) bool { return v == network.String() }), 0, network.String())
 		}
-		values, err = s.orHash(key, value, values)
+		values, err = s.orHash(key, value, s.withPrinted(key, value, values))
 		return values, false, err
 	}
 	if value, ok := s.orphanedValue(key, value); ok {

@@ -30,40 +30,51 @@ func NamedByHash(s *Service, customer string) bool {
 
 // orHash checks whether a customer's value is already a hash. If so, it returns only that hash.
 // Otherwise it returns the parameter counted, which holds the value's normalized forms. A value is
-// a hash if it has the prefix sha256:, or if it is 32 hex digits that identify a known customer
+// a hash if it has the prefix sha256:, or if it is a digest that identifies a known customer
 // only when read as a hash.
 func (s *Service) orHash(name, value string, counted []string) ([]string, error) {
 	if !s.isHashed(name) {
 		return counted, nil
 	}
+	digest := key.Digest(value)
 	switch hash, err := key.ParseHash(value); {
 	case err != nil:
 		return nil, api.Refuse("%v", err)
 	case hash != "":
 		return []string{hash}, nil
-	case key.IsHash(value) && !slices.Contains(counted, value) && s.Limiter.KnowsCustomer(name, value) && !s.knowsAny(name, counted):
-		return []string{value}, nil
+	case s.mayBeHash(name, value, counted) && s.Limiter.KnowsCustomer(name, digest) && !s.knowsAny(name, counted):
+		return []string{digest}, nil
 	}
 	return counted, nil
+}
+
+// withPrinted adds the customer that a value in the form of key.Printable stands for, unless a
+// caller uses that very text. An account under the hash of a value also applies to the value itself.
+func (s *Service) withPrinted(name, value string, values []string) []string {
+	if raw := key.FromHex(value); raw != value && !s.Limiter.HasBucket(name, value) {
+		return append(values, string(key.AppendHash(nil, raw)))
+	}
+	return values
 }
 
 // mayBeHash reports whether a value that is being treated as a secret could also be a hash. values
 // is the result of Service.Values.
 func (s *Service) mayBeHash(name, value string, values []string) bool {
-	return key.IsHash(value) && !slices.Contains(values, value) && s.isHashed(name)
+	digest := key.Digest(value)
+	return digest != "" && !slices.Contains(values, digest) && s.isHashed(name)
 }
 
 // hasBothReadings reports whether the change's value is 32 hex digits under which an account was
 // created before the key was hashed. Such an account applies both to the customer with that secret
 // and to the customer with that hash, so the change is not ambiguous.
 func (s *Service) hasBothReadings(c *Change, values []string) bool {
-	return s.mayBeHash(c.Key, c.Value, values) && strings.HasSuffix(s.Customers.Account(c.Key, c.Value).Name, "="+string(key.AppendHash(nil, c.Value)))
+	return key.IsHash(c.Value) && s.mayBeHash(c.Key, c.Value, values) && strings.HasSuffix(s.Customers.Account(c.Key, c.Value).Name, "="+string(key.AppendHash(nil, c.Value)))
 }
 
 // checkUnambiguous rejects a change for a value that is both the secret of a known customer and the
 // hash of another.
 func (s *Service) checkUnambiguous(c *Change, values []string) error {
-	if s.mayBeHash(c.Key, c.Value, values) && s.Limiter.KnowsCustomer(c.Key, c.Value) {
+	if s.mayBeHash(c.Key, c.Value, values) && s.Limiter.KnowsCustomer(c.Key, key.Digest(c.Value)) {
 		return api.Refuse("%v", key.ErrAmbiguous)
 	}
 	return nil
@@ -78,7 +89,7 @@ func (s *Service) erasedValues(name, value string) ([]string, error) {
 		return nil, err
 	}
 	if !key.IsHash(value) || !s.isHashed(name) {
-		return append(values, value), nil
+		return append(values, value), s.checkUnambiguous(&Change{Key: name, Value: value}, values)
 	}
 	hash := string(key.AppendHash(nil, value))
 	// The secret and the hash are the same customer if they share an account from before the key

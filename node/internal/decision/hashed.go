@@ -20,6 +20,9 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 	if !req.acceptsHashes() {
 		return req.keyFor(l)
 	}
+	if printed, ok := s.printedKey(req, l); ok {
+		return printed, nil
+	}
 	if req.Op != TopUp {
 		if s.isShownPath(l, req.Key) {
 			return key.OfBucket(l.KeySpec, req.Key), nil
@@ -33,8 +36,12 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 		if bare.Key, err = key.WithoutPrefixes(l.KeySpec, req.Key); err != nil {
 			return k, invalid(err)
 		}
-		if k, err = bare.keyFor(l); err == nil {
-			s.noteSecrets(res, l, &k, strings.SplitN(req.Key, "|", len(l.Keys)))
+		if k, err = bare.keyFor(l); err != nil {
+			return k, err
+		}
+		values := strings.SplitN(req.Key, "|", len(l.Keys))
+		if k, err = s.pathCustomer(req.Op, l, k, values); err == nil {
+			s.noteSecrets(res, l, &k, values)
 		}
 		return k, err
 	}
@@ -52,7 +59,7 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values []string) {
 	counted := k.Parts()
 	for i, part := range key.Parts(l.KeySpec) {
-		if part.Hash && i < min(len(values), len(counted)) && counted[i] != values[i] && key.ResemblesHash(values[i]) {
+		if part.Hash && i < min(len(values), len(counted)) && counted[i] != key.Digest(values[i]) && key.ResemblesHash(values[i]) {
 			res.unusedSecret = res.unusedSecret || len(s.Bucket(l, k.Bucket).Slots) == 0 && !s.Limiter.HasBucket(l.Keys[i], counted[i])
 			res.assumedSecret = res.assumedSecret || !s.hasData(l, k.Bucket) && !s.Limiter.KnowsCustomer(l.Keys[i], counted[i])
 		}
@@ -89,30 +96,70 @@ func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, er
 	if err != nil || given.Bucket == shown.Bucket {
 		return given, invalid(err)
 	}
-	knowsGiven, knowsShown := s.hasData(l, given.Bucket), s.hasData(l, shown.Bucket)
-	hasBare := false // whether a value has the form of a hash without a prefix
-	byBucket := knowsGiven || knowsShown
-	for i, part := range key.Parts(l.KeySpec) {
-		if part.Hash && key.IsHash(values[i]) {
-			hasBare = true
-			knowsGiven = knowsGiven || !byBucket && s.Limiter.KnowsCustomer(l.Keys[i], given.Parts()[i])
-			knowsShown = knowsShown || !byBucket && s.Limiter.KnowsCustomer(l.Keys[i], values[i])
-		}
-	}
+	knowsGiven, knowsShown := s.knowsReadings(l, &given, &shown)
 	switch {
 	case knowsShown && !knowsGiven:
 		return shown, nil
-	case hasBare && knowsShown && op == TopUp:
+	case knowsShown && op == TopUp && hasDigest(l, values):
 		return given, invalid(key.ErrAmbiguous)
 	}
 	return given, nil
 }
 
+// pathCustomer is namedCustomer for the values of a path, whose key is k. A path takes 32
+// lower-case hex digits as a hash, so those are the secret only if just that matches a customer.
+func (s *Service) pathCustomer(op Op, l *limiter.Limit, k key.Key, values []string) (key.Key, error) {
+	if len(values) != len(l.Keys) || !hasDigest(l, values) {
+		return k, nil
+	}
+	parts := key.Split(len(l.Keys), strings.Join(values, "|"), nil)
+	given, shown, _ := key.FromExplicit(l.KeySpec, parts) // another part may be a network, which only shown accepts
+	if len(parts) == 0 || given.Bucket == shown.Bucket {
+		return k, nil
+	}
+	knowsGiven, knowsShown := s.knowsReadings(l, &given, &shown)
+	switch {
+	case knowsShown && !knowsGiven:
+		return shown, nil
+	case knowsGiven && !knowsShown:
+		return given, nil
+	case knowsShown && op == TopUp && k.Bucket != shown.Bucket:
+		return k, invalid(key.ErrAmbiguous)
+	}
+	return k, nil
+}
+
+// hasDigest reports whether the value of a hashed part may be a hash without a prefix.
+func hasDigest(l *limiter.Limit, values []string) bool {
+	for i, part := range key.Parts(l.KeySpec) {
+		if part.Hash && key.Digest(values[i]) != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// knowsReadings reports which of two readings of a key match a known customer. If neither has data
+// in l, the customers of the hashed parts in which they differ decide.
+func (s *Service) knowsReadings(l *limiter.Limit, given, shown *key.Key) (knowsGiven, knowsShown bool) {
+	knowsGiven, knowsShown = s.hasData(l, given.Bucket), s.hasData(l, shown.Bucket)
+	if knowsGiven || knowsShown || len(shown.Parts()) != len(l.Keys) {
+		return knowsGiven, knowsShown
+	}
+	for i, part := range key.Parts(l.KeySpec) {
+		if part.Hash && given.Parts()[i] != shown.Parts()[i] {
+			knowsGiven = knowsGiven || s.Limiter.KnowsCustomer(l.Keys[i], given.Parts()[i])
+			knowsShown = knowsShown || s.Limiter.KnowsCustomer(l.Keys[i], shown.Parts()[i])
+		}
+	}
+	return knowsGiven, knowsShown
+}
+
 // hasData reports whether a key has been used or topped up in the current or the previous window,
-// even if it was reset since.
+// even if it was reset since, or is locked out.
 func (s *Service) hasData(l *limiter.Limit, bucket string) bool {
 	b := s.Bucket(l, bucket)
-	if len(b.Slots) > 0 || b.Used > 0 || b.ToppedUp > 0 {
+	if len(b.Slots) > 0 || b.Used > 0 || b.ToppedUp > 0 || b.LockedFor > 0 {
 		return true
 	}
 	return l.IsPresent() && l.Previous() != nil && s.hasData(l.Previous(), bucket)

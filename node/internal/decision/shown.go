@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Resets and plain reads accept a key as lists show it. Besides hashes (hashed.go), two forms
+// Resets and plain reads accept a key as lists show it. Besides hashes (hashed.go), three forms
 // differ from what a request has.
 
 // isShownPath reports whether text is the key of a bucket in use whose decoded path has a question
@@ -18,6 +18,25 @@ func (s *Service) isShownPath(l *limiter.Limit, text string) bool {
 		return false
 	}
 	return key.FromStored(l.KeySpec, text) == text && s.hasStateToReset(l, text, false)
+}
+
+// printedKey resolves a key in the form of key.Printable. That is the stored bucket which is listed
+// so, or else the bucket in which the same bytes count now, as it always is for a top-up. ok is
+// false for other keys, and if a caller uses this very text as a key.
+func (s *Service) printedKey(req *Request, l *limiter.Limit) (k key.Key, ok bool) {
+	text := req.Key
+	if values := valuesOf(l, req.Keys); text == "" && len(values) > 0 && !slices.Contains(values, "") {
+		text = string(key.Append(nil, values...))
+	}
+	raw := key.FromPrintable(l.KeySpec, text)
+	if raw == text || key.IsOverflow(raw) || s.hasData(l, key.Rewrite(l.KeySpec, text)) {
+		return k, false
+	}
+	k, err := key.FromPath(l.KeySpec, raw)
+	if err == nil && req.Op != TopUp && (l.Sized() || s.hasData(l, raw)) {
+		k = key.OfBucket(l.KeySpec, raw)
+	}
+	return k, err == nil
 }
 
 // withoutNetwork returns named keys in which a network that l counts as one client is replaced by

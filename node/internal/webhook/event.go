@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -142,11 +143,11 @@ type usage struct {
 
 // usageOf returns the payload data for a bucket. l is the limit of the bucket's window, including
 // the customer's top-ups, and present is the same limit in the current window.
-func usageOf(present, l *limit.Limit, key string, used crdt.Milli) usage {
-	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Then: present.Then, Shadow: l.Shadow}
+func usageOf(present, l *limit.Limit, bucket string, used crdt.Milli) usage {
+	u := usage{Limit: l.Name, Key: key.Printable(l.KeySpec, bucket), Used: used.Tokens(), Window: l.Interval().String(), Then: present.Then, Shadow: l.Shadow}
 	numbers := l
 	if !l.IsPresent() {
-		numbers = present.For(key) // past windows do not record plans, so use the current plan's capacity, as the export does
+		numbers = present.For(bucket) // past windows do not record plans, so use the current plan's capacity, as the export does
 	}
 	if !numbers.Unlimited {
 		u.Capacity = new((numbers.Base() + l.ToppedUp()).Tokens())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -29,6 +30,7 @@ func Bans(n *limiter.Limiter, q denials.Query) api.Bans {
 			return
 		}
 		all.Total++
+		ban.Key = key.Printable(l.KeySpec, ban.Key)
 		all.Bans = append(all.Bans, ban)
 		if len(all.Bans) == 2*q.Rows {
 			cut()

@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -77,7 +78,7 @@ func (k *Key) Row() api.Used {
 	l := k.Numbers
 	window := k.Bucket.Limit
 	u := api.Used{
-		Limit: l.Name, Key: l.Shown(k.Next.Key), Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: k.Reserved, Remaining: b.Level.Whole(),
+		Limit: l.Name, Key: key.Printable(l.KeySpec, l.Shown(k.Next.Key)), Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: k.Reserved, Remaining: b.Level.Whole(),
 		Capacity: l.Base().Tokens(), CapacityFrom: l.CapacityFrom(k.Next.Key), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.RefillRate().PerSecond(),
 		Quota: Quota(window), Debt: b.Debt.Tokens(), LockedForMS: b.LockedFor.Milliseconds(), Blocked: k.Next.Blocked, Then: l.Then,
 	}

@@ -1,7 +1,9 @@
 package key
 
 import (
+	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -19,7 +21,7 @@ var (
 
 	// ErrAmbiguous rejects a write whose value is both the secret of one known customer and the
 	// hash of another. The message does not include the value, which may be a secret.
-	ErrAmbiguous = errors.New("a value of 32 hex digits may be a key or the hash of one, and the stored data does not tell which; nothing was changed; write " +
+	ErrAmbiguous = errors.New("the hex digits may be a key or the hash of one, and the stored data does not tell which; nothing was changed; write " +
 		HashPrefix + "HASH, with the hash that exports show or the SHA-256 of the key")
 )
 
@@ -43,19 +45,34 @@ func isDigest(text string) bool {
 	return IsHash(text) || len(text) == 2*hashDigits && IsHash(text[:hashDigits]) && IsHash(text[hashDigits:])
 }
 
+// pasted matches a SHA-256 or its first half as tools print it, such as sha256sum.
+var pasted = regexp.MustCompile(`^(?:sha-?256[-=: ] ?|0x|\\x)?([0-9a-f]{32})(?:[0-9a-f]{32})?(?: +\*?-)?$`)
+
+// Digest returns the hash that a value without HashPrefix may be meant as, or "". Only the stored
+// data can tell whether it is, because the value may also be a secret.
+func Digest(value string) string {
+	if IsHash(value) {
+		return value
+	}
+	if explicit, _ := ParseHash(value); explicit != "" || len(value) < hashDigits {
+		return ""
+	}
+	if m := pasted.FindStringSubmatch(strings.ToLower(strings.TrimSpace(value))); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
 // ResemblesHash reports whether a value is not a valid explicit hash but may be intended as a hash:
-// either it is a digest without HashPrefix, or it has HashPrefix without a valid digest.
+// either it has a Digest, or it has HashPrefix without a valid digest.
 func ResemblesHash(value string) bool {
 	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
-	if explicit {
-		return !isDigest(digits)
-	}
-	return isDigest(digits)
+	return explicit && !isDigest(digits) || Digest(value) != ""
 }
 
 // FromExplicit is like FromValues, but also accepts hashes with HashPrefix. The second result,
-// shown, is the key under the assumption that the values were copied from a response, and so may be
-// normalized already.
+// shown, is the key under the assumption that the values were copied from a response or are
+// digests, and so may be normalized already.
 func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, Key{Bucket: Everyone}, nil
@@ -72,6 +89,9 @@ func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 			normal[i], invalid = Value(s, i, value, nil)
 			if err == nil {
 				err = invalid
+			}
+			if s.parts[i].Hash {
+				bare[i] = cmp.Or(Digest(value), value)
 			}
 		}
 	}

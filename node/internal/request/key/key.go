@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 	"unsafe"
 )
 
@@ -174,10 +175,7 @@ func FromPath(s Spec, text string) (Key, error) {
 	if err := Validate(k.Bucket); err != nil {
 		return Key{}, err
 	}
-	if IsOverflow(k.Bucket) { // hash it, or this key would drain an overflow bucket that other customers share
-		k.Bucket, k.Lossy = hash(k.Bucket, nil), len(s.parts) > 1
-	}
-	return k, nil
+	return hashInvalid(k), nil // this also keeps callers out of the overflow buckets
 }
 
 // Validate returns an error if a bucket cannot have this key.
@@ -196,7 +194,7 @@ func Rewrite(s Spec, text string) string {
 	if len(s.parts) == 0 {
 		return Everyone
 	}
-	return fromText(s, text, (*Part).fromPath).Bucket
+	return hashInvalid(fromText(s, text, (*Part).fromPath)).Bucket
 }
 
 // FromStored returns the key that a stored bucket or reservation belongs to. A key that is already
@@ -243,7 +241,7 @@ func Fits(s Spec, text string) bool {
 // IsBucket reports whether text has all its parts and FromPath would return it unchanged. It is a
 // fast check that runs on every take, and may return false negatives.
 func IsBucket(s *Spec, text string) bool {
-	isPlain := s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark
+	isPlain := s.verbatim && uint(len(text)-1) < MaxBytes && utf8.ValidString(text)
 	return isPlain && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 

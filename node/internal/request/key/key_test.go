@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 // The expected keys for all front ends are recorded in node/internal/tests/keys. The tests here
@@ -18,6 +19,7 @@ func FuzzKeys(f *testing.F) {
 	for i := range specs {
 		f.Add(uint8(i), "2001:db8::1", "Bearer A|b%", "/V1//x/../y?z")
 		f.Add(uint8(i), "203.0.113.7", strings.Repeat("a", 300), "203.0.113.7")
+		f.Add(uint8(i), "m\xfcller", "a%", "/\xfc")
 		f.Add(uint8(i), "\xff\x00\x01", "", ".")
 	}
 	f.Fuzz(func(t *testing.T, which uint8, a, b, c string) {
@@ -29,6 +31,9 @@ func FuzzKeys(f *testing.F) {
 		if buffered, _ := FromValues(s, slices.Clone(values), new(Buffer)); buffered.Bucket != named.Bucket || !slices.Equal(buffered.Parts(), named.Parts()) {
 			t.Errorf("%+v with a buffer, %+v without", buffered, named)
 		}
+		if printed := Printable(s, text); !utf8.ValidString(printed) || FromPrintable(s, printed) != FromPrintable(s, text) {
+			t.Errorf("%q is printed as %q", text, printed)
+		}
 		keys := []Key{named}
 		if k, err := FromPath(s, text); err == nil {
 			keys = append(keys, k)
@@ -39,7 +44,7 @@ func FuzzKeys(f *testing.F) {
 			t.Errorf("%q is taken for the key of a bucket, but: %v", text, err)
 		}
 		for _, k := range keys {
-			if len(k.Bucket) > MaxBytes || IsOverflow(k.Bucket) {
+			if len(k.Bucket) > MaxBytes || !utf8.ValidString(k.Bucket) {
 				t.Errorf("no bucket may have the key %q", k.Bucket)
 			}
 			if split := Split(len(s.parts), k.Bucket, nil); len(s.parts) > 1 && !k.Lossy && !slices.Equal(split, k.Parts()) {
@@ -47,6 +52,16 @@ func FuzzKeys(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestLowercaseKeepsLatin1NamesApart(t *testing.T) {
+	s := Parse([]string{"header=X-Org", "query=name,lower"})
+	for name, want := range map[string]string{"m\xfcller": "acme|müller", "M\xdcLLER": "acme|müller", "m\xf6ller": "acme|möller"} {
+		named, _ := FromValues(s, []string{"acme", name}, nil)
+		if k, err := FromPath(s, "acme|"+name); err != nil || k.Bucket != want || named.Bucket != want {
+			t.Errorf("%q has the bucket %q in a path (%v), and %q by name; want %q", name, k.Bucket, err, named.Bucket, want)
+		}
+	}
 }
 
 func FuzzParsePart(f *testing.F) {

@@ -31,12 +31,32 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 		value = withoutScheme(value)
 	}
 	if p.Lower {
-		value = strings.ToLower(value)
+		value = lower(value)
 	}
 	if p.Hash {
 		return hash(value, buf), nil
 	}
 	return value, nil
+}
+
+// lower converts a value to lower case. It reads bytes that are not UTF-8 as Latin-1, because
+// strings.ToLower would turn them all into the same character.
+func lower(value string) string { return strings.ToLower(FromLatin1(value)) }
+
+// FromLatin1 converts text to valid UTF-8, by interpreting each invalid byte as Latin-1.
+func FromLatin1(text string) string {
+	if utf8.ValidString(text) {
+		return text
+	}
+	b := make([]byte, 0, 2*len(text))
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		if size == 1 {
+			r = rune(text[0])
+		}
+		b, text = utf8.AppendRune(b, r), text[size:]
+	}
+	return string(b)
 }
 
 func (p *Part) groupsIPv4() bool { return p.Width4 >= MinPrefix4 && p.Width4 < WholeIPv4 }
@@ -92,7 +112,7 @@ func (p *Part) fromStored(value string) string {
 		}
 	}
 	if p.Lower {
-		return strings.ToLower(value)
+		return lower(value)
 	}
 	return value
 }

@@ -2,22 +2,6 @@ package match
 
 import "unicode/utf8"
 
-// fromLatin1 converts text to valid UTF-8, by interpreting each invalid byte as Latin-1.
-func fromLatin1(text string) string {
-	if utf8.ValidString(text) {
-		return text
-	}
-	b := make([]byte, 0, 2*len(text))
-	for text != "" {
-		r, size := utf8.DecodeRuneInString(text)
-		if size == 1 {
-			r = rune(text[0])
-		}
-		b, text = utf8.AppendRune(b, r), text[size:]
-	}
-	return string(b)
-}
-
 // decodeOverlong decodes ASCII characters that are encoded in two or three bytes, such as C0 AF for
 // a slash, as lax UTF-8 decoders do.
 func decodeOverlong(text string) string {

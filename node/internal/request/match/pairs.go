@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/param"
 )
 
@@ -38,7 +40,7 @@ func (c *clause) matchQuery(query string) outcome {
 		if strings.Contains(encoded, "+") {
 			t.addUnlikely(api.Unescape(encoded))
 		}
-		if fromLatin1(value) != value { // the qs and Hono libraries keep a value that they cannot decode
+		if !utf8.ValidString(value) { // the qs and Hono libraries keep a value that they cannot decode
 			t.addText(strings.ReplaceAll(encoded, "+", " "))
 		}
 	}
@@ -52,7 +54,7 @@ func (c *clause) matchQuery(query string) outcome {
 // overlong UTF-8.
 func (t *tally) addText(value string) {
 	t.add(t.matchSent(value))
-	if latin1 := fromLatin1(value); latin1 != value {
+	if latin1 := key.FromLatin1(value); latin1 != value {
 		t.add(t.matchSent(latin1))
 		t.add(t.matchSent(decodeOverlong(value)))
 	}
@@ -106,7 +108,7 @@ func distinct(texts []string) []string {
 func queryReadings(sent string) []string {
 	spaced := strings.ReplaceAll(sent, "+", " ")
 	values := []string{api.Unescape(spaced), api.Unescape(sent)}
-	if value, err := url.QueryUnescape(sent); err != nil || fromLatin1(value) != value {
+	if value, err := url.QueryUnescape(sent); err != nil || !utf8.ValidString(value) {
 		values = append(values, spaced)
 	}
 	return values
@@ -202,7 +204,7 @@ var (
 // cookieReadings returns the values that servers may read for a cookie value that RFC 6265 does not
 // allow.
 func cookieReadings(sent string) (values []string) {
-	trimmed := strings.TrimFunc(fromLatin1(sent), isSpace)
+	trimmed := strings.TrimFunc(key.FromLatin1(sent), isSpace)
 	forms := []string{sent, trimmed, cutAtAny(trimmed, ", \t")}
 	if inner, quoted := strings.CutPrefix(trimmed, `"`); quoted && inner != "" {
 		bare := inner[:len(inner)-1] // some versions of Node's cookie package remove the last character, even if it is not a quote

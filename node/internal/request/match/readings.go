@@ -6,6 +6,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/request/key"
 )
 
 // A path beyond these bounds counts as unknown, so that a client cannot make matching expensive.
@@ -31,7 +32,7 @@ var steps = []step{
 	{keep, cutParameters},
 	{keep, resolveDots, mergeAndResolveDots},
 	{api.Unescape, decodeSegments, decodeTwice},
-	{keep, fromLatin1, decodeOverlong},
+	{keep, key.FromLatin1, decodeOverlong},
 	{keep, dropLineBreaks, cutAtControl},
 	{keep, convertBackslashes},
 	{keep, cutParameters},

@@ -3,6 +3,7 @@ package accounts
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -270,4 +271,32 @@ func TestAPlanCanBeLoadedUnderAHashBeforeHashing(t *testing.T) {
 		a.OK("POST /-/erase/" + hash)
 		a.Want("GET /v1/buckets/quota?x-key=ann", `"used":0,.*"capacity":1000`)
 	})
+}
+
+// However a known customer's digest or key is pasted, the write reaches that customer.
+func TestAPastedDigestReachesItsCustomer(t *testing.T) {
+	const secret = "9f86d081884c7d659a2feaa0c55ad015"
+	full := fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))
+	for _, value := range []string{secret, full[:32], strings.ToUpper(full[:32]), full, strings.ToUpper(full), full + "  -", "sha256-" + full, "0x" + full} {
+		hashedStory(t, func(a *harness.Operator) {
+			pasted, ann := url.PathEscape(value), "x-key=sha256:"+full
+			a.OK("POST /v1/take/quota?cost=7&x-key="+secret, "POST /v1/topup/quota?tokens=1&x-key="+pasted, "POST /v1/topup/quota/"+pasted+"?tokens=20")
+			a.WantUsage(ann, 7, 21)
+			for _, reset := range []string{"POST /v1/reset/quota?x-key=" + pasted, "POST /v1/reset/quota/" + pasted} {
+				a.OK("POST /v1/take/quota?x-key="+secret, reset)
+				a.WantUsage(ann, 0, 21)
+			}
+			a.OK("POST /v1/topup/pair/acme|"+pasted+"?tokens=300", "PUT /-/plans/x-key="+pasted+"?plan=pro")
+			a.Want("GET /v1/buckets/pair?org=acme&"+ann, `"capacity":5000,.*"topped_up":300`)
+			a.OK("POST /-/erase/x-key=" + pasted)
+			a.WantUsage(ann, 0, 0)
+		})
+		for _, call := range []string{"PUT /-/plans/x-key=" + url.PathEscape(value) + "?blocked=unpaid", "POST /-/plans x-key,blocked\n" + value + ",unpaid"} {
+			hashedStory(t, func(a *harness.Operator) { // only a composite key knows the customer
+				take := "POST /v1/take/pair?org=acme&x-key=" + secret
+				a.OK(take, call)
+				a.Want(take, "^403")
+			})
+		}
+	}
 }
