@@ -10,7 +10,8 @@
 //
 // testdata/corrected.golden replaces the lines on which the release misapplied a block or an
 // exemption, or guessed whom a top-up was for. No key differs there, except that a Bearer
-// credential ends at white space, and that a key that lowercasing makes too long is hashed.
+// credential ends at white space, that a key that lowercasing makes too long is hashed, that no key
+// has bytes that are not UTF-8, and that the middleware can count by the config's keys.
 package keys
 
 import (
