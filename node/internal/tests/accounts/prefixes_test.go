@@ -128,7 +128,7 @@ func TestABlockKeepsItsAddressesWhenClientsGrow(t *testing.T) {
 		s.Want("PUT "+entry(s.small)+"?blocked=brief&blocked_for=1m", `"customer":"net=`+s.small)
 		s.edit(smallClients)
 		s.edit(largeClients)
-		s.want(s.inside, "^403 .*brief")
+		s.want(s.inside, `^403 .*"net=`+s.small+` is blocked"`)
 		s.want(s.neighbor, "^200 ")
 		time.Sleep(time.Minute)
 		s.want(s.inside, "^200 ")
