@@ -302,7 +302,7 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 	r.Header.Set("X-Org", "acme")
 	r.Header.Set("X-User-ID", "ann")
-	n.Middleware(middleware.Config{Limit: "requests", ByAddress: true, Amounts: reload, OnFailure: middleware.FailClosed})(http.NotFoundHandler()).ServeHTTP(w, r)
+	n.Middleware(middleware.Config{Limit: "requests", ConfiguredKeys: true, Amounts: reload, OnFailure: middleware.FailClosed})(http.NotFoundHandler()).ServeHTTP(w, r)
 	if b, err := n.Look("requests", "acme|ann"); err != nil || b.Used.Whole() != 1 {
 		t.Errorf("%d %s; the key of the new limit has used %v tokens, want 1 (%v)", w.Code, w.Body, b.Used.Tokens(), err)
 	}

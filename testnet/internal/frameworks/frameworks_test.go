@@ -134,10 +134,10 @@ func TestMiddleware(t *testing.T) {
 					t.Run(s.Name, func(t *testing.T) { play(t, a, s, flavor != "embedded", n) })
 				}
 			}
-			// One extra warning is allowed: checkClients forges X-Forwarded-For from a private
+			// One warning is allowed: checkClients forges X-Forwarded-For from a private
 			// address, which the middleware reports as an untrusted proxy.
-			if log := a.log.String(); strings.Count(log, "\n") != 1+min(1, strings.Count(log, "their proxy is not trusted")) {
-				t.Errorf("want one warning in the log:\n%s", log)
+			if log := a.log.String(); strings.Count(log, "\n") != min(1, strings.Count(log, "their proxy is not trusted")) {
+				t.Errorf("unexpected warnings in the log:\n%s", log)
 			}
 		})
 	}

@@ -354,14 +354,14 @@ class Cluster:
             self._round_trips[node] = min(self._round_trips.get(node, 0), time.monotonic() - began)
             text = response.read()
         refused = 400 <= response.status < 500 and response.status not in (408, 429)
-        body = None
+        body: Any = None
         with contextlib.suppress(ValueError):
             body = json.loads(text)
         if refused and not fields(body).get("detail"):  # a gateway's refusal, as for a wrong token, is not an outage
             body = {"detail": f"{response.status} from {node}; check its URL and the token", "code": "no_route"}
         expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
         from_node = isinstance(body, dict) and any(name in body for name in expected)
-        if not (body and from_node) or (response.status >= 500 and response.status not in (501, 503)):
+        if not from_node or (response.status >= 500 and response.status not in (501, 503)):
             raise ValueError(f"{response.status} {body}")
         names = ("retry-after", "ratelimit", "ratelimit-policy")
         passed_on = {name: response.headers[name] for name in names if name in response.headers}

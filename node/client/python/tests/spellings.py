@@ -58,7 +58,8 @@ def serve_django() -> None:
                 self.cfg.set(name, value)
 
         def load(self) -> edge.WSGIMiddleware:
-            return edge.WSGIMiddleware(get_wsgi_application(), edge.Client(NODE, on_failure="closed", timeout=60), limit="site", key="config")
+            client = edge.Client(NODE, on_failure="closed", timeout=60)
+            return edge.WSGIMiddleware(get_wsgi_application(), client, limit="site", key="config")
 
     Server().run()
 

@@ -185,7 +185,7 @@ class Calls(unittest.IsolatedAsyncioTestCase):
 
     async def test_estimates_use_the_price_list(self) -> None:
         prices = {"input_cost_per_token": 1e-6, "output_cost_per_token": 4e-6}
-        server = SimpleNamespace(llm_router=SimpleNamespace(get_model_group_info={"listed": prices}.get))
+        server = SimpleNamespace(app=mock.Mock(), llm_router=SimpleNamespace(get_model_group_info={"listed": prices}.get))
         with mock.patch.dict(sys.modules, {"litellm.proxy.proxy_server": server}):
             proxy = Proxy("listed")
             await proxy.succeed(await proxy.begin(), 20, 0.5)  # mostly a fee
