@@ -110,7 +110,7 @@ var layers = map[string][]string{
 	"node/internal/accesslog/replay":    {"node/internal/request/netset", "crdt", "gossip", "node/api", "node/caller", "node/config", "node/internal/accesslog", "node/internal/decision", "node/internal/request/forwarded", "node/internal/request/inbound", "node/internal/request/key", "node/internal/request/match", "node/internal/support/private", "node/internal/store", "node/limiter", "node/refill", "node/internal/diagnostics/denials"},
 	"node/internal/strict/stream":       {"gossip"},
 	"node/internal/peerapi":             {"gossip"},
-	"node/internal/webhook":             {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve", "node/internal/support/delay"},
+	"node/internal/webhook":             {"node/internal/request/key", "crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve", "node/internal/support/delay"},
 	"node/internal/waiting":             {"node/internal/request/errcode", "crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve", "node/internal/peerapi"},
 	"node/internal/waiting/fair":        {},
 	"node/internal/tests/model":         {},
