@@ -329,6 +329,9 @@ func TestMetricsInTheDocumentsExist(t *testing.T) {
 		known[m[1]] = true
 	}
 	for name, text := range all {
+		if name == manual+"changelog.md" { // it names metrics that are gone
+			continue
+		}
 		for _, m := range metric.FindAllStringSubmatch(text, -1) {
 			if !known[m[1]] && !strings.HasSuffix(m[1], "_") && !strings.HasPrefix(name, "alerts/") {
 				t.Errorf("%s: %s is not a metric", name, m[1])

@@ -102,7 +102,7 @@ func TestTopUpsAddToTheCapacity(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		for _, org := range []string{"ann", "bob"} {
-			b.Want("POST /v1/take/credits/"+org+"?cost=100", `^200 "credits";q=510 .*"remaining":410,"capacity":10,"refill_rate":0,"topped_up":500,.*"backup":false}`)
+			b.Want("POST /v1/take/credits/"+org+"?cost=100", `^200 "credits";q=510;.*"remaining":410,"capacity":10,"refill_rate":0,"topped_up":500,.*"backup":false}`)
 			b.Want("POST /v1/take/credits/"+org+"?cost=511", `^400 .*capacity of \\"credits\\" \(510\)`)
 			b.Want("POST /v1/take/credits/"+org+"?cost=200", `"warning":\["credits"\]`)
 			b.OK("POST /v1/credit/credits/" + org + "?tokens=50")
