@@ -174,7 +174,7 @@ func TestAFullNodeAcceptsOnlyFilesThatAddNothing(t *testing.T) {
 		}
 		o.Config.MaxMemory = 64 << 20
 		o.Restart()
-		o.Do("POST /-/restore", file)
+		o.Do("POST /-/restore?merge=true", file)
 		o.OK("POST /-/ratings "+votes, "POST /-/plans "+plans)
 		wantNoRoom(o, "POST /-/ratings", votes+"\na,bob,1")
 		wantNoRoom(o, "POST /-/plans", plans+"\ninitech,pro")
