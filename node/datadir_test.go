@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/nodetest"
 )
 
 func TestADataDirectoryHasOneOwner(t *testing.T) {
@@ -65,5 +67,27 @@ func TestAnUnwritableDataDirectoryEndsTheStart(t *testing.T) {
 	}
 	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "--data-dir") {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestANodeThatLostItsFileDoesNotOpenItsLimitsToOtherMachines(t *testing.T) {
+	for name, hadFile := range map[string]bool{"the quick start": false, "a forgotten --config": true} {
+		c := nodetest.Local(config.Default(), t.TempDir())
+		if hadFile {
+			c.Limits, c.LimitsVersion = c.Limits[:1], 1
+		}
+		_, _, stop := nodetest.Start(t, c, New)
+		stop()
+		c = nodetest.Local(config.Default(), c.DataDir)
+		ctx, cancel := context.WithCancel(t.Context())
+		c.HTTP, c.Started = ":0", func(config.Addresses) { cancel() }
+		n, err := New(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Run(ctx); (err != nil) != hadFile || hadFile && !strings.Contains(err.Error(), "--config") {
+			t.Errorf("%s: %v", name, err)
+		}
+		cancel()
 	}
 }

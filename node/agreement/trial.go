@@ -46,7 +46,7 @@ type standIn struct {
 func (a *Agreement) Start(name string, isMember bool, saved *crdt.Set) (isPending bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if isBuiltIn(a.file) {
+	if IsBuiltIn(a.file) {
 		name = "the built-in config, which applies without --config"
 	}
 	t := &trial{file: a.file, name: name, isMember: isMember, usesStores: saved == nil}
@@ -156,7 +156,7 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.reason != nil
 	t.working, t.reason = working, nil
-	if !isBuiltIn(working) {
+	if !IsBuiltIn(working) {
 		t.reason = a.objections(t, working)
 	}
 	if t.reason == nil && working.Newer(t.file) {
@@ -179,9 +179,9 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	}
 }
 
-// isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values,
+// IsBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values,
 // so any file may replace them.
-func isBuiltIn(set *crdt.Set) bool {
+func IsBuiltIn(set *crdt.Set) bool {
 	builtIn, err := crdt.NewSet(0, 0, config.Default().Limits)
 	return err == nil && set.Edition == builtIn.Edition
 }

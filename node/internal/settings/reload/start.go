@@ -3,11 +3,13 @@ package reload
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/agreement"
 )
 
 const (
@@ -33,11 +35,19 @@ type start struct {
 
 // Start puts the node's config file on trial (see package agreement) if it may replace working
 // limits. It must be called before gossip runs. saved holds the limits of the previous run, or nil.
-func (j *Judge) Start(saved *crdt.Set) {
+func (j *Judge) Start(saved *crdt.Set) error {
 	c := j.Settings
+	if saved != nil && !agreement.IsBuiltIn(saved) {
+		kept := *c // the trial may keep the saved limits, which are not as harmless as the built-in ones
+		kept.Limits = saved.Limits
+		if err := kept.Check(); err != nil {
+			return fmt.Errorf("the data directory has the limits of a config file, so pass that with --config: %w", err)
+		}
+	}
 	isMember := c.WantedVoters() > 1 || c.NoVote
 	j.start.saved = saved
 	j.start.isPending = j.Limits.Start(nameOf(c), isMember, saved)
+	return nil
 }
 
 // CaughtUp is called once, when the node has loaded its customers, and before it is ready. A single
