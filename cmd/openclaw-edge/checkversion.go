@@ -12,9 +12,9 @@ import (
 // version. Files with neither a version nor a join list are taken to be for a single node, which
 // applies any version.
 func (r *checkReport) warnOfOutdatedVersion(c *config.Config, against string) {
-	old, _, err := config.ReadPolicy(against)
+	old, _, _ := config.ReadPolicy(against) // check has reported its errors
 	isForOneNode := old.LimitsVersion == 0 && len(c.Join) == 0
-	if err != nil || isForOneNode || c.LimitsVersion > old.LimitsVersion || reflect.DeepEqual(c.Limits, old.Limits) {
+	if isForOneNode || c.LimitsVersion > old.LimitsVersion || reflect.DeepEqual(c.Limits, old.Limits) {
 		return
 	}
 	r.warn(os.Stdout, fmt.Sprintf("%s: warning: the limits have changed, so a cluster needs a higher version; set version: %d", c.File, old.LimitsVersion+1))

@@ -221,8 +221,11 @@ func (r *checkReport) check(args []string, file, against string) error {
 	verdict := "valid"
 	if against != "" {
 		old, err := config.ReadLimits(against)
-		if err != nil {
+		if err != nil && len(old) == 0 {
 			return fmt.Errorf("--against: %w", err)
+		}
+		if err != nil {
+			r.warn(os.Stderr, against+": warning: has errors, so the comparison leaves out the values that cannot be read")
 		}
 		warnings := append(config.DataWarnings(old, c.Limits), impact.Warnings(old, c.Limits)...)
 		for _, w := range warnings {

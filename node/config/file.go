@@ -37,6 +37,7 @@ func Read(path string) (c Config, warnings []string, err error) {
 }
 
 // ReadLimits returns the limits and plans of a config file. It ignores the other sections, so the keys and certificates that they name need not exist.
+// With an error, it still returns the limits if they form a valid set, as those of a file that the previous release accepted usually do.
 func ReadLimits(path string) ([]crdt.Definition, error) {
 	text, err := readConfig(path)
 	if err != nil {
@@ -50,6 +51,9 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	limits := r.limits(f.Limits)
 	r.groups(f.Groups, limits)
 	limits = append(limits, r.plans(f.Plans, limits)...)
+	if _, err := crdt.NewSet(0, 0, limits); err != nil && r.err() != nil {
+		return nil, r.err()
+	}
 	return limits, r.err()
 }
 
