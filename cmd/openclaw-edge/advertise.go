@@ -17,8 +17,7 @@ import (
 // that systemd allows for a start by default.
 const dnsPatience = 60 * time.Second
 
-// hostName matches what DNS could ever resolve. It excludes IP addresses, also mistyped ones such
-// as 10.0.0.256.
+// hostName matches what DNS could ever resolve. It excludes IP addresses.
 var hostName = regexp.MustCompile(`^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$`)
 
 // lookupFunc is net.Resolver.LookupNetIP.

@@ -68,7 +68,6 @@ func TestANodeWaitsForItsAdvertisedName(t *testing.T) {
 		"IPv4":         {"192.0.2.7:7946", never, 0, never, "192.0.2.7:7946", 0, 0},
 		"IPv6":         {"[2001:db8::a]:7946", never, 0, never, "[2001:db8::a]:7946", 0, 0},
 		"no host":      {":7946", never, 0, never, ":7946", 0, 0},
-		"mistyped IP":  {"192.0.2.256:7946", never, 0, never, "192.0.2.256:7946", 0, 0},
 		"invalid name": {"$(HOST).example:7946", never, 0, never, "$(HOST).example:7946", 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

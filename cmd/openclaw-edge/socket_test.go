@@ -54,7 +54,9 @@ func TestSocketPeersAreLoopbackAndNeedTheSameTokens(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.Header.Set("X-Forwarded-For", visitor)
+				if visitor != "" {
+					r.Header.Set("X-Forwarded-For", visitor)
+				}
 				resp, err := client.Do(r)
 				if err != nil {
 					t.Fatal(err)

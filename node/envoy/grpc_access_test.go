@@ -36,6 +36,7 @@ func TestNegativeHitsNeedTheTokenOfACredit(t *testing.T) {
 			config.Envoy = fixture.EnvoyConfig(t).Envoy
 		}
 		config.GRPC, config.APIRequireToken = c.listens, c.require
+		config.APIAllowAnonymous = !c.require
 		s := harness.IdleServer(t, config)
 		ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("authorization", c.authorization))
 		for _, ask := range []struct {

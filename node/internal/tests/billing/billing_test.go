@@ -165,11 +165,12 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 	}
 }
 
-func TestConfirmKeepsReleasedRequestsWorking(t *testing.T) {
+func TestConfirmIsMajorityOrTheNameOfAnAmount(t *testing.T) {
 	const yaml = "limits: [{name: a, key: org, capacity: 1, window: day, counts: confirm}]"
 	harness.Story(t, 1, yaml, func(_ *memnet.Network, nodes []*harness.Operator) {
-		nodes[0].OK("POST /v1/topup/a/ann?confirm=5", "DELETE /-/plans/org=ann?confirm=true", "PUT /-/plans/org=ann?blocked=x&confirm=majority")
+		nodes[0].OK("POST /v1/topup/a/ann?confirm=5", "PUT /-/plans/org=ann?blocked=x&confirm=majority")
 		nodes[0].Want("PUT /-/plans/org=ann?blocked=x&confirm=all", "^400 .*majority")
+		nodes[0].Want("DELETE /-/plans/org=ann?confirm=true", "^400 .*majority")
 	})
 }
 

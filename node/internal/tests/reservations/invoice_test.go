@@ -81,7 +81,8 @@ func TestARefundCancelsOnlyTheUsageThatItReports(t *testing.T) {
 				post(nodes[1], "take/q?cost=7", "")
 				post(n, "refund/q?cost=100&idempotency_key=b", `"tokens":7,`)
 				post(nodes[2], "refund/q?cost=100&idempotency_key=b", `"tokens":7,`)
-				post(nodes[2], "settle/"+id+"?used=45", "")
+				nodes[2].OK("POST /v1/settle/" + id + "?used=45")
+				time.Sleep(2 * time.Second)
 				post(nodes[0], "reset/q?idempotency_key=second", `"cleared":45\b`)
 			}
 		})
