@@ -86,6 +86,7 @@ func (c *Command) describe(fields reflect.Value) {
 		switch {
 		case kind.Anonymous: // an embedded struct holds fields that several commands share
 			c.describe(field)
+		case !kind.IsExported():
 		case isCommand:
 			group = cmp.Or(kind.Tag.Get("group"), group)
 			sub := &Command{Name: nameOf(kind), Help: kind.Tag.Get("help"), Group: group, Struct: field.Addr().Interface(), Parent: c}

@@ -36,7 +36,7 @@ func flagsBeside(configFile string, args []string) (*flags, error) {
 	loadEnvironment(configFile)
 	program := describe()
 	_, err := program.Parse(args)
-	f := program.Struct.(*flags)
+	f := flagsOf(program)
 	f.Config = configFile
 	return f, err
 }

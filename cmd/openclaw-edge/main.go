@@ -48,6 +48,8 @@ type flags struct {
 	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
 	Webhook webhookCmd `cmd:"" help:"Test the receiver of usage webhooks."`
 	Version versionCmd `cmd:"" help:"Print the version."`
+
+	hasDefaultDataDir bool
 }
 
 func (*flags) Help() string {
@@ -190,7 +192,7 @@ func start(args []string) int {
 	case *versionCmd:
 		err = c.run()
 	default:
-		err = run(program)
+		err = run(flagsOf(program))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -206,6 +208,10 @@ func (r *checkReport) check(args []string, file, against string) error {
 		return err
 	}
 	c, warnings, err := f.config()
+	if lasting := f.lastingDataDir(); lasting != nil {
+		_, notFound := lasting.Find()
+		err = errors.Join(err, notFound)
+	}
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		r.warn(os.Stderr, "warning: "+w)
 	}

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
@@ -24,8 +25,7 @@ import (
 )
 
 // run is the node's life, from flags to SIGTERM.
-func run(program *cli.Command) error {
-	f := program.Struct.(*flags)
+func run(f *flags) error {
 	c, warnings, err := f.config()
 	if err != nil {
 		return err
@@ -48,11 +48,17 @@ func run(program *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if program.IsDefault("data-dir") {
-		if c.DataDir, err = f.defaultDataDir(); err != nil {
+	lasting := f.lastingDataDir()
+	if lasting != nil {
+		if c.DataDir, err = lasting.Find(); err != nil {
+			return err
+		}
+		if err := lasting.Prepare(c.DataDir); err != nil {
 			return err
 		}
 	}
+	_, err = os.Stat(c.DataDir)
+	isNew := err != nil
 	limitMemory(c.MaxMemory, log)
 	limitHeapGrowth()
 	if c.HTTPSocket != "" {
@@ -60,7 +66,13 @@ func run(program *cli.Command) error {
 			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)
 		}
 	}
-	c.Logger, c.Started = log, func(a config.Addresses) { greet(os.Stdout, &c, a) }
+	c.Logger = log
+	c.Started = func(a config.Addresses) {
+		if lasting != nil {
+			_ = lasting.Remember(c.DataDir) // Prepare has failed if a later start depends on it
+		}
+		greet(os.Stdout, &c, a, isNew)
+	}
 	fmt.Printf("OpenClaw Edge %s: a distributed rate limiter. This is node %s in region %s.\n", node.Version(), c.Node, c.Region)
 	n, err := node.New(c)
 	if err != nil {
@@ -70,7 +82,7 @@ func run(program *cli.Command) error {
 }
 
 // greet tells a newcomer what to do next, with the addresses really bound.
-func greet(w io.Writer, c *config.Config, a config.Addresses) {
+func greet(w io.Writer, c *config.Config, a config.Addresses, hasNewDataDir bool) {
 	scheme, proof := "http", ""
 	if c.TLS.Cert != "" {
 		scheme, proof = "https", " --cacert CA.pem"
@@ -91,6 +103,12 @@ func greet(w io.Writer, c *config.Config, a config.Addresses) {
 	}
 	if a.Redis != "" {
 		fmt.Fprintf(w, "  Redis   %s\n", a.Redis)
+	}
+	if dir, err := filepath.Abs(c.DataDir); err == nil && c.DataDir != "" {
+		if hasNewDataDir {
+			dir += " (new)"
+		}
+		fmt.Fprintf(w, "  data    %s\n", dir)
 	}
 	take := fmt.Sprintf("%s://%s/v1/take/%s", scheme, fromHere(a.HTTP), c.Limits[0].Name)
 	switch names, places := c.Limits[0].KeyNames(); {
@@ -147,18 +165,21 @@ func (f *flags) apply(c *config.Config) error {
 	return errors.Join(modeErr, memoryErr, c.Check())
 }
 
-// defaultDataDir returns the data directory of a node without --data-dir. With a config file, it
-// does not depend on the working directory.
-func (f *flags) defaultDataDir() (string, error) {
-	if info, err := os.Stat(f.Config); err != nil || !info.Mode().IsRegular() { // a pipe has no lasting name
-		return f.DataDir, nil
+// lastingDataDir returns what finds the data directory of a node with a config file but without
+// --data-dir, and otherwise nil.
+func (f *flags) lastingDataDir() *datadir.Node {
+	info, err := os.Stat(f.Config)
+	if !f.hasDefaultDataDir || err != nil || !info.Mode().IsRegular() { // a pipe has no lasting name
+		return nil
 	}
-	n := datadir.Node{Config: f.Config, Name: f.Node}
-	dir, err := n.Find()
-	if err != nil {
-		return "", err
-	}
-	return dir, n.Remember(dir)
+	return &datadir.Node{Config: f.Config, Name: f.Node}
+}
+
+// flagsOf returns the node's flags of a program that has been parsed.
+func flagsOf(program *cli.Command) *flags {
+	f := program.Struct.(*flags)
+	f.hasDefaultDataDir = program.IsDefault("data-dir")
+	return f
 }
 
 func (f *flags) logger() (log *slog.Logger, closeLog func(), err error) {

@@ -16,7 +16,7 @@ func TestTheGreetingHasAnAddressToCall(t *testing.T) {
 		"10.0.0.1:8080": "http://10.0.0.1:8080/v1/take/", "[::1]:8080": "http://[::1]:8080/v1/take/",
 	} {
 		var out bytes.Buffer
-		greet(&out, &c, config.Addresses{HTTP: bound, Metrics: bound})
+		greet(&out, &c, config.Addresses{HTTP: bound, Metrics: bound}, false)
 		if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "[::]") {
 			t.Errorf("%s: %s", bound, &out)
 		}
@@ -29,7 +29,7 @@ func TestTheGreetingHasAKeyOfItsLimit(t *testing.T) {
 		c := config.Default()
 		c.Limits = c.Limits[i:]
 		var out bytes.Buffer
-		greet(&out, &c, config.Addresses{HTTP: "127.0.0.1:8080"})
+		greet(&out, &c, config.Addresses{HTTP: "127.0.0.1:8080"}, false)
 		if !strings.HasSuffix(out.String(), want) {
 			t.Errorf("%s, want %s", &out, want)
 		}

@@ -23,33 +23,58 @@ type Node struct {
 
 // Find returns the node's data directory, which need not exist yet. It changes nothing.
 func (n Node) Find() (string, error) {
-	recorded := ""
-	if record, err := n.record(); err == nil {
-		recorded = read(record)
-	}
-	beside := filepath.Join(filepath.Dir(n.Config), Name)
+	record, _ := n.record() // Prepare reports the error
+	recorded := read(record)
 	switch {
-	case recorded != "" && isDir(Name) && !isSame(recorded, Name):
+	case isDir(recorded) && isDir(Name) && !isSame(recorded, Name):
 		here, _ := filepath.Abs(Name) // it is only shown
-		return "", fmt.Errorf("the node of %s last used the data directory %s, but there is also %s; choose one with --data-dir, or delete the other", n.Config, recorded, here)
+		return "", fmt.Errorf("the node of %s last used the data directory %s, but there is also %s; always pass --data-dir, or rename the one that is not this node's",
+			n.Config, recorded, here)
 	case isDir(Name):
 		return Name, nil
+	case recorded != "" && !isDir(filepath.Dir(recorded)): // deleting only the directory itself is how a user starts over
+		return "", fmt.Errorf("the node of %s last used the data directory %s, which is missing; mount it, pass --data-dir, or delete %s to start without that data",
+			n.Config, recorded, record)
 	case recorded != "":
 		return recorded, nil
-	case n.Name == "" && isDir(beside): // from a start without a record, or by another user
-		return beside, nil
+	case isDir(n.beside()):
+		return n.beside(), nil
 	}
 	return Name, nil
 }
 
-// Remember records the directory that Find has returned. It fails only if that directory is new,
-// because an existing one was found without the record.
-func (n Node) Remember(dir string) error {
-	err := n.write(dir)
-	if err == nil || isDir(dir) {
+// beside returns the directory that a node without a record looks for, as after a start by another
+// user. It is "" for a node that may share its config file.
+func (n Node) beside() string {
+	if n.Name != "" {
+		return ""
+	}
+	return filepath.Join(filepath.Dir(n.Config), Name)
+}
+
+// Prepare fails if the directory that Find has returned is new, and a later start could not find it.
+func (n Node) Prepare(dir string) error {
+	if isDir(dir) || n.Name == "" && isSame(".", filepath.Dir(n.Config)) {
 		return nil
 	}
-	return fmt.Errorf("cannot record where this node keeps its data, so a start in another directory would not find it: %w; pass --data-dir", err)
+	if _, err := n.makeRecord(); err != nil {
+		return fmt.Errorf("cannot record where this node keeps its data, so a start in another directory would not find it: %w; pass --data-dir", err)
+	}
+	return nil
+}
+
+// Remember records the directory of a node that has started. One that fails to start may have been
+// given the directory of another node.
+func (n Node) Remember(dir string) error {
+	record, err := n.makeRecord()
+	if err != nil {
+		return err
+	}
+	dir, err = filepath.Abs(dir)
+	if err != nil || read(record) == dir {
+		return err
+	}
+	return os.WriteFile(record, []byte(dir), 0o600)
 }
 
 // Known returns the recorded directories of this user's nodes.
@@ -67,19 +92,13 @@ func Known() (dirs []string) {
 	return dirs
 }
 
-func (n Node) write(dir string) error {
+// makeRecord is like record, but also creates the file's directory.
+func (n Node) makeRecord() (string, error) {
 	record, err := n.record()
 	if err != nil {
-		return err
+		return "", err
 	}
-	dir, err = filepath.Abs(dir)
-	if err != nil || read(record) == dir {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(record), 0o700); err != nil {
-		return err
-	}
-	return os.WriteFile(record, []byte(dir), 0o600)
+	return record, os.MkdirAll(filepath.Dir(record), 0o700)
 }
 
 // record returns the path of the file that names the node's directory.
@@ -101,13 +120,9 @@ func recordDir() (string, error) {
 	return filepath.Join(home, ".local", "state", "openclaw-edge"), err
 }
 
-// read returns the directory that a record names, or "" if either is gone. Deleting the directory
-// is how a user starts over.
+// read returns the directory that a record names, or "" if there is no record.
 func read(record string) string {
-	dir, err := os.ReadFile(record)
-	if err != nil || !isDir(string(dir)) {
-		return ""
-	}
+	dir, _ := os.ReadFile(record)
 	return string(dir)
 }
 

@@ -14,7 +14,7 @@ func start(t *testing.T, n Node) (string, error) {
 	t.Helper()
 	dir, err := n.Find()
 	if err == nil {
-		err = n.Remember(dir)
+		err = n.Prepare(dir)
 	}
 	if err != nil {
 		return "", err
@@ -22,6 +22,7 @@ func start(t *testing.T, n Node) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+	_ = n.Remember(dir) // as in the program, Prepare has judged whether it must succeed
 	return filepath.Abs(dir)
 }
 
@@ -78,18 +79,25 @@ func TestWithoutARecordANodeFindsOnlyWhatExists(t *testing.T) {
 	}
 }
 
-func TestDeletingTheDirectoryStartsOver(t *testing.T) {
+func TestDeletingTheDirectoryStartsOverButAMissingDiskDoesNot(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	n := Node{Config: filepath.Join(t.TempDir(), "edge.yaml")}
+	first := t.TempDir()
+	t.Chdir(first)
 	for range 2 {
-		cwd := t.TempDir()
-		t.Chdir(cwd)
 		dir, err := start(t, n)
-		if dir != filepath.Join(cwd, Name) {
-			t.Fatalf("got %q in %s: %v", dir, cwd, err)
+		if dir != filepath.Join(first, Name) {
+			t.Fatalf("got %q: %v", dir, err)
 		}
 		if err := os.Remove(dir); err != nil {
 			t.Fatal(err)
 		}
+		t.Chdir(t.TempDir())
+	}
+	if err := os.Remove(first); err != nil {
+		t.Fatal(err)
+	}
+	if dir, err := start(t, n); err == nil || !strings.Contains(err.Error(), first) {
+		t.Errorf("without the disk, the node uses %q: %v", dir, err)
 	}
 }
