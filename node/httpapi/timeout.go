@@ -13,6 +13,10 @@ import (
 // It is one second longer than the node's own timeout.
 const strictTimeout = 4000
 
+// leastProxyTimeout is in milliseconds. A proxy may pass on a visitor's header, with which a
+// healthy leader would count a request that is denied.
+const leastProxyTimeout = 200
+
 var timeoutHeader = http.CanonicalHeaderKey(api.HeaderTimeout)
 
 // deadlineOf returns the deadline of a check. Unlike a client, a proxy cannot retry with a longer
@@ -25,7 +29,7 @@ func (s *API) deadlineOf(r *http.Request) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	return decision.DeadlineFor(time.Duration(ms) * time.Millisecond)
+	return decision.DeadlineFor(time.Duration(max(ms, leastProxyTimeout)) * time.Millisecond)
 }
 
 // checkTimeout rejects a call that may wait for the coordinator of strict limits, if its client

@@ -118,6 +118,14 @@ func TestProxiesSendTheirTimeout(t *testing.T) {
 					t.Errorf("%s: the node got the timeout %q, want %s", marker, got, want)
 				}
 			}
+			if p.file != nginxBasic.file {
+				w.shipped = strictVariant(w.shipped)
+				w.with(w.node, address)
+				r := w.call(from("127.0.0.2"), "GET", "/", "", "X-Echo", "1", "X-RateLimit-Timeout", "1")
+				if got := r.header.Get("Retry-After"); r.status != http.StatusTooManyRequests || got == "1" {
+					t.Errorf("the strict variant: status %d, and the node got the timeout %q", r.status, got)
+				}
+			}
 		})
 	}
 }

@@ -92,6 +92,7 @@ http:
       headers:
         customRequestHeaders:
           X-User-Id: ""
+          X-RateLimit-Timeout: ""
           X-Forwarded-Host: ""
           X-Forwarded-Method: ""
           X-Forwarded-Uri: ""
