@@ -25,7 +25,6 @@ func adviceCases() (cases []string) {
 		"capacity: 100, refill_rate: «fast»",
 		"capacity: 100, window: «daily»",
 		"capacity: 100, window: «1M»",
-		"capacity: 100, refill_rate: «100/M»",
 		"capacity: 100, «», sliding: true",
 		"capacity: 100, refill_rate: 10, «sliding: true»",
 		"capacity: 100, «window: month», sliding: true",

@@ -193,23 +193,21 @@ func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	return d, nil
 }
 
-// months matches a duration, or the period of a rate, whose unit means months in other programs. In
+// months matches a duration whose unit means months in other programs. In
 // 1H30M, the unit is plainly minutes.
-var months = regexp.MustCompile(`^\s*(.*/ *)?([\d.]*) *M\s*$`)
+var months = regexp.MustCompile(`^\s*([\d.]*) *M\s*$`)
 
-// rejectMonths reports a duration, a window or a rate that looks like months. Other scalars are
+// rejectMonths reports a duration or a window that looks like months. Other scalars are
 // ignored.
 func (r *reader) rejectMonths(s scalar, path string) {
 	check := func(isValid bool, pos position, text, month string) {
 		if found := months.FindStringSubmatch(text); isValid && found != nil {
 			r.fail(pos, "%s: the M in %s means minutes, not months; write `%sm` for minutes, or `%s` for a month",
-				path, strings.TrimSpace(text), found[1]+found[2], found[1]+month)
+				path, strings.TrimSpace(text), found[1], month)
 		}
 	}
 	switch a := s.(type) {
 	case *at[time.Duration]:
-		check(a.good, a.pos, a.text, "30d")
-	case *at[crdt.Rate]:
 		check(a.good, a.pos, a.text, "30d")
 	case *at[crdt.Interval]:
 		check(a.good, a.pos, a.text, "month")

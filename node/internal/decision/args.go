@@ -62,8 +62,12 @@ func (args Args) Only(kind string, names []string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
 			accepted := cmp.Or(strings.Join(names, ", "), "none")
+			advice := "remove it"
+			if HasName(names, "cost") && HasName([]string{"amount", "tokens", "count", "weight", "n"}, a.Name) {
+				advice = "did you mean cost?"
+			}
 			return errcode.With(api.CodeUnknownName,
-				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, names, "remove it")))
+				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, names, advice)))
 		}
 	}
 	return nil
