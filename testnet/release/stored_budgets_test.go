@@ -1,6 +1,7 @@
 package release_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -35,7 +36,7 @@ func runNodeWithClock(offset string) error {
 		return err
 	}
 	c.Node, c.Region, c.DataDir, c.Join = flags["--node"], flags["--region"], flags["--data-dir"], strings.Fields(flags["--join"])
-	c.Voters = config.UnknownVoters
+	c.Voters = cmp.Or(c.Voters, config.UnknownVoters)
 	c.HTTP, c.GRPC, c.Gossip = flags["--http"], flags["--grpc"], flags["--gossip"]
 	if c.MetricsPort, err = strconv.Atoi(flags["--metrics-port"]); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 // plays 200 histories.
 //
 // The requests go to a chain of three strict quotas, and Porcupine must find one order of them that
-// explains all of their responses. Reads and cached denials are not covered.
+// explains all of their responses. Cached denials, and reads before the end, are not covered.
 func TestStrictHistoriesAreLinearizable(t *testing.T) {
 	count := 4
 	if seeds.Long() {
@@ -58,7 +58,7 @@ type amounts [len(accountQuotas)]int64
 // account is the sequential specification of one customer.
 type account struct{ capacity, used amounts }
 
-// operation is the input of a take, topup or reset.
+// operation is the input of a take, topup, reset or read.
 type operation struct {
 	verb   string
 	quota  int
@@ -82,6 +82,8 @@ func (a account) execute(op operation) (next account, result amounts) {
 		a.capacity[prepaid] += op.tokens
 	case "reset":
 		result[op.quota], a.used[op.quota] = a.used[op.quota], 0
+	case "read":
+		result[op.quota] = a.used[op.quota]
 	}
 	return a, result
 }
@@ -159,14 +161,21 @@ func outputOf(op operation, response reply) (output amounts) {
 	return output
 }
 
-// closeAccounts resets every quota, which reveals the final usage.
+// closeAccounts reveals the final usage. A prepaid balance cannot be reset, so it is read at rest.
 func (r *recorder) closeAccounts() {
 	r.lossy = false
 	for customer := range recordedCustomers {
-		for quota := range accountQuotas {
+		for _, quota := range []int{monthly, metered} {
 			op := operation{verb: "reset", quota: quota}
 			r.perform(r.callFor(customer, op), op)
 		}
+	}
+	r.sleep(5 * time.Second)
+	for customer := range recordedCustomers {
+		name := fmt.Sprint("c", customer)
+		read := porcupine.Operation{Input: operation{verb: "read", quota: prepaid}, Call: r.clock.Add(1), Return: r.clock.Add(1), Metadata: []string{}}
+		read.Output = amounts{prepaid: r.ask(r.victim().Node, "GET", "/v1/buckets/prepaid/"+name).Used}
+		r.operations[name] = append(r.operations[name], read)
 	}
 }
 
