@@ -86,6 +86,8 @@ func checkFlags(variables []string, configFile string) (warnings []string, err e
 		return nil, err
 	}
 	c := config.Default()
-	c.Insecure, c.APIAllowAnonymous, c.Voters = true, true, 1 // these depend on the config, which has its own checks
+	// These depend on the config, which has its own checks.
+	c.Insecure, c.APIAllowAnonymous = true, true
+	c.Voters = 1
 	return misspelledVariables(variables, configFile), program.Struct.(*flags).apply(&c)
 }

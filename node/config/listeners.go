@@ -52,7 +52,8 @@ func (c *Config) checkCallers() error {
 	if isStated || flag == "" || c.isTrial() {
 		return nil
 	}
-	where, required, open := "under api", "require_token: true", "require_token: false"
+	where := "under api"
+	required, open := "require_token: true", "require_token: false"
 	if c.APITokenEnv == "" {
 		where = "at the top level"
 		required, open = "api: {token_env: OPENCLAW_API_TOKEN, require_token: true}", "api: {require_token: false}"

@@ -97,8 +97,8 @@ func TestProxiesSendTheirTimeout(t *testing.T) {
 		t.Run(p.file, func(t *testing.T) {
 			w := newProxied(t, &p, proxyBinary(t, p.program))
 			echo := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-				if timeout := r.Header.Values("X-RateLimit-Timeout"); r.Header.Get("X-Echo") != "" {
-					rw.Header().Set("Retry-After", strings.Join(timeout, ","))
+				if r.Header.Get("X-Echo") != "" {
+					rw.Header().Set("Retry-After", strings.Join(r.Header.Values("X-RateLimit-Timeout"), ","))
 					rw.WriteHeader(http.StatusTooManyRequests)
 				}
 			}))
