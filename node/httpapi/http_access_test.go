@@ -140,7 +140,7 @@ func TestAPageOfAnotherOriginSpendsNothing(t *testing.T) {
 		}
 	}
 	for _, proxy := range [][]string{{"X-Forwarded-For", "203.0.113.7"}, {"X-Original-URI", "/"}, {"Connection", "close"}} {
-		headers := append(proxy, "Sec-Fetch-Site", "cross-site", "Origin", "https://other.example")
+		headers := append([]string{"Sec-Fetch-Site", "cross-site", "Origin", "https://other.example"}, proxy...)
 		if got := bothPaths(t, n, "GET /v1/check/per-ip", "", headers...); got != [2]int{200, 200} {
 			t.Errorf("a proxy's check with %q: %v", proxy, got)
 		}
