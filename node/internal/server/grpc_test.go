@@ -24,7 +24,6 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -191,20 +190,6 @@ func TestAnAddressInUseSaysWhichFlagToChange(t *testing.T) {
 	needed.Envoy, other.GRPC = fixture.EnvoyConfig(t).Envoy, address
 	if !grpcDispensable(&standard, inUse) || grpcDispensable(&needed, inUse) || grpcDispensable(&other, inUse) || grpcDispensable(&standard, &net.AddrError{}) {
 		t.Error("the wrong ones do without gRPC")
-	}
-}
-
-func TestAChargeRuleWithoutATokenIsWarnedOf(t *testing.T) {
-	for _, c := range []struct {
-		grpc                   string
-		charge, require, warns bool
-	}{{"0.0.0.0:8081", true, false, true}, {"0.0.0.0:8081", false, false, false}, {"0.0.0.0:8081", true, true, false}, {"127.0.0.1:8081", true, false, false}} {
-		cfg, log := fixture.EnvoyConfig(t), new(program.Output)
-		cfg.GRPC, cfg.APIRequireToken, cfg.Envoy["edge"][2].Charge, cfg.Logger = c.grpc, c.require, c.charge, fixture.TextLogger(log)
-		(&reloader{Config: Config{Settings: &cfg, Log: cfg.Logger}}).warnOfOpenCharges(cfg.Envoy)
-		if strings.Contains(log.String(), "api.require_token") != c.warns {
-			t.Errorf("%+v: %s", c, log)
-		}
 	}
 }
 

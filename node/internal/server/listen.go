@@ -164,9 +164,6 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 	})
 	s.Log.Log(ctx, s.startLevel(), "listening", "http", bound.HTTP, "grpc", bound.GRPC, "metrics", bound.Metrics, "gossip", bound.Gossip, "redis", bound.Redis)
 	s.logAccess(p.grpc != nil)
-	if p.grpc != nil {
-		s.reload.warnOfOpenCharges(cfg.Envoy)
-	}
 	if started != nil {
 		started(bound)
 	}

@@ -173,7 +173,6 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	}
 	if r.envoy != nil {
 		r.envoy.Replace(c.Envoy)
-		r.warnOfOpenCharges(c.Envoy)
 	}
 	warnings = append(warnings, r.Applier.ApplyLocal(&c)...)
 	r.Applier.Judge.Record(nil)
@@ -205,24 +204,6 @@ func withoutLabels(warnings []string) api.Lines {
 		lines = append(lines, strings.Replace(warning, ": warning: ", ": ", 1))
 	}
 	return api.LinesOf(lines)
-}
-
-// warnOfOpenCharges warns if whoever reaches the gRPC port can put a customer into debt. Over HTTP
-// a charge needs the API token, but Envoy sends its charges with its takes.
-func (r *reloader) warnOfOpenCharges(domains map[string][]config.EnvoyRule) {
-	cfg := r.Settings
-	if cfg.APIRequireToken || access.Loopback(cfg.GRPC) {
-		return
-	}
-	for domain, rules := range domains {
-		for _, rule := range rules {
-			if rule.Charge {
-				r.Log.Warn("envoy: anyone who can reach the gRPC port can consume any customer's limits without authentication; set api.require_token, or restrict the port to Envoy",
-					"grpc", cfg.GRPC, "domain", domain, "limit", rule.Limit)
-				return
-			}
-		}
-	}
 }
 
 // files returns the paths of all files whose changes cause a reload.
