@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 )
 
@@ -117,7 +118,14 @@ func recordDir() (string, error) {
 		return filepath.Join(state, "openclaw-edge"), nil
 	}
 	home, err := os.UserHomeDir()
-	return filepath.Join(home, ".local", "state", "openclaw-edge"), err
+	if err != nil { // supervisors and scripts often pass no HOME
+		account, err := user.Current()
+		if err != nil {
+			return "", err
+		}
+		home = account.HomeDir
+	}
+	return filepath.Join(home, ".local", "state", "openclaw-edge"), nil
 }
 
 // read returns the directory that a record names, or "" if there is no record.

@@ -63,7 +63,7 @@ func TestANodeNeverStartsOnAnotherDirectory(t *testing.T) {
 
 func TestWithoutARecordANodeFindsOnlyWhatExists(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", "")
-	t.Setenv("HOME", "")
+	t.Setenv("HOME", os.DevNull)
 	project := t.TempDir()
 	n := Node{Config: filepath.Join(project, "edge.yaml")}
 	t.Chdir(t.TempDir())
