@@ -44,7 +44,7 @@ function decide(client, { peer, hops = "", limit = "api", key, keys, cost, prefl
   });
 }
 
-for (const { name, needs, key_needs: keyNeeds, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ want: [true, true, true] }] }]) {
+for (const { name, needs, key_needs: keyNeeds, steps } of [...decisions, { name: "requests without an address share no bucket", steps: [{ configured: true, want: [true, true, true] }] }]) {
   test(name, async (t) => {
     t.mock.method(console, "warn", () => {});
     const client = needs ? await clientThatLearns(t, needs, keyNeeds) : clientInOutage();

@@ -90,7 +90,7 @@ def running_node(binary, directory, config=CONFIG, tls=None):
     if config:
         (directory / "edge.yaml").write_text(config)
         command.append("--config=edge.yaml")
-    with running(command, cwd=directory, env={"OPENCLAW_API_TOKEN": TOKEN}) as process:
+    with running(command, cwd=directory, env={"OPENCLAW_API_TOKEN": TOKEN, "XDG_STATE_HOME": str(directory)}) as process:
         eventually(lambda: fetch(address, "GET", "/readyz", tls=tls)[0] == 200)
         yield process, address, gossip
 
