@@ -120,7 +120,7 @@ func TestATakenDefaultPortIsLeftAlone(t *testing.T) {
 
 func TestTheOptionHTTPOverridesTheRoutes(t *testing.T) {
 	c := onDefaultPort(t)
-	c.run(caddyfile(withoutHTTP+" {\nhttp off\n}", toDefault)).expect("/v1/limits", nil, 502)
+	c.run(caddyfile(withoutHTTP+" {\nhttp off\n}", toDefault)).expect("/healthz", nil, 502)
 	c.stop()
-	c.run(caddyfile(withoutHTTP+" {\nhttp "+defaultAPI+"\n}", "openclaw_limit site\n"+toDefault)).expect("/v1/limits", nil, 200)
+	c.run(caddyfile(withoutHTTP+" {\nhttp "+defaultAPI+"\n}", "openclaw_limit site\n"+toDefault)).expect("/healthz", nil, 200)
 }

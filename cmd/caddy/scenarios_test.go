@@ -32,7 +32,7 @@ type sharedStep struct {
 
 // lacking holds the routes whose scenarios need what the module does not have: Count, Size, or
 // ignoring a configured key. The limit of tenant-config is in another file.
-var lacking = regexp.MustCompile(`^/(failed|successful|sized|unused|tenant-config)/`)
+var lacking = regexp.MustCompile(`^/(failed|successful|sized|address|tenant-config)/`)
 
 // TestSharedScenarios plays the scenarios of all middleware, which testnet/internal/frameworks
 // describes, with that package's limits.
