@@ -279,7 +279,7 @@ func TestTablesKnowTheirHeap(t *testing.T) {
 		}
 	}
 	for name, add := range map[string]func(o *harness.Operator, i int){
-		"long keys":       func(o *harness.Operator, i int) { o.MustTake("lasting", junk(i), 1) },
+		"long keys":       func(o *harness.Operator, i int) { o.MustTake("paid", junk(i), 1) },
 		"sliding windows": func(o *harness.Operator, i int) { o.MustTake("sliding", fmt.Sprint(i), 1) },
 		"subjects":        func(o *harness.Operator, i int) { vote(o, i, "ann") },
 		"anonymous votes": func(o *harness.Operator, i int) { vote(o, i, "") },
