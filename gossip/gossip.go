@@ -163,8 +163,13 @@ func (g *Gossip) Forget(node string) error {
 }
 
 // Evict is like Forget, but the member keeps its data and joins again if it returns: see Config.Rejoin.
-func (g *Gossip) Evict(node string, absentSince time.Time) error {
-	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Evict(now, node, absentSince) })
+func (g *Gossip) Evict(node string) error {
+	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Evict(now, node) })
+}
+
+// Expire keeps a former member from joining again with its data.
+func (g *Gossip) Expire(node string) error {
+	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Expire(now, node) })
 }
 
 func (g *Gossip) changeRoster(change func(*protocol.Node, time.Time) error) error {

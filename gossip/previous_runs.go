@@ -88,7 +88,7 @@ func (j *joiner) succeed(ctx context.Context) {
 	j.step(func(n *protocol.Node, now time.Time) {
 		old = j.predecessors(n.View())
 		for _, m := range old {
-			_ = n.Evict(now, m.Node, time.Time{}) // cannot fail, because m is a member
+			_ = n.Evict(now, m.Node) // cannot fail, because m is a member
 		}
 	})
 	for _, m := range old {

@@ -221,7 +221,7 @@ func (n *Node) newCollections() (err error) {
 	cfg := &n.cfg
 	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // the time that a change needs to reach every node
 	n.customers = plan.New(plan.Config{
-		Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
+		Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped, Acknowledged: n.membership.Acknowledged,
 		Steady: func(least crdt.Instant) crdt.Instant {
 			if least == 0 && n.KnowsTime() { // the reading dates an erasure, which must cover the usage of this node's downtime
 				n.refill.StartSteady(n.Now())

@@ -16,7 +16,7 @@ import (
 // next start joins as a new node.
 func (n *Node) forgotten() error {
 	if n.cfg.DataDir == "" {
-		return errors.New("node: this node was removed from the cluster (POST /-/forget); restart it to join as a new node")
+		return errors.New("node: this node was removed from the cluster (by POST /-/forget, or after 35 days as a former member); restart it to join as a new node")
 	}
 	file := n.cfg.DataFile
 	err := errors.Join(
@@ -29,7 +29,7 @@ func (n *Node) forgotten() error {
 	if err != nil {
 		n.log.Error("cannot move the saved state aside", "err", err)
 	}
-	return errors.New("node: this node was removed from the cluster (POST /-/forget) and its saved state was moved aside in the data directory; restart it to join as a new node")
+	return errors.New("node: this node was removed from the cluster (by POST /-/forget, or after 35 days as a former member) and its saved state was moved aside in the data directory; restart it to join as a new node")
 }
 
 // renameAside appends .forgotten to the names of those files that exist.

@@ -54,6 +54,7 @@ func (c *lifeCycle) parts() []part {
 		{name: "queues", run: infallible(n.waits.Run), endsIn: lifecycle.Draining, isAwaited: true},
 		{name: "webhooks", run: infallible(n.webhooks.Run), endsIn: lifecycle.Draining},
 		{name: "memory history", run: infallible(n.recallMemory), endsIn: lifecycle.Draining},
+		{name: "absences", run: infallible(n.membership.Run), endsIn: lifecycle.Draining},
 		{name: "JWT keys", run: infallible(n.tokens.Run), endsIn: lifecycle.Draining},
 		{name: "config verdict", run: infallible(n.judge.Run), endsIn: lifecycle.Draining},
 

@@ -18,6 +18,7 @@ func (n *Node) newStorage() *storage.Service {
 		Gossip: n.gossip, Refill: n.refill,
 		Journal: n.journal, Committer: n.committer, Strict: n.strict, LogStore: n.logStore, Copier: n.copier,
 		Logger: n.log, Dropped: n.dropped,
+		MayShare:      n.membership.MayShare,
 		StillStopping: func() { n.server.NotifyStillStopping() }, // the server is created later
 		HasData:       func() bool { return n.life.status().Data() == lifecycle.HasData },
 	})

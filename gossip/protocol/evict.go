@@ -12,8 +12,14 @@ import (
 // with its data and without its vote.
 //
 // Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid
-// region name. Stored rosters have that form.
-const evictedPrefix = "evicted "
+// region name. Stored rosters have that form. The number is the start of the absence if 270fc67 or
+// an earlier release wrote the entry. It is now 0, and 1 for an expired node, which every release
+// takes for an absence that is too long.
+const (
+	evictedPrefix = "evicted "
+	evictedRegion = evictedPrefix + "0"
+	expiredRegion = evictedPrefix + "1"
+)
 
 // evictionLead is how far the counter of an eviction entry is above all other counters. The evicted
 // member may restart behind a partition, which raises its own counter. If its new entry won over
@@ -38,27 +44,40 @@ func (e Entry) isEvicted() bool {
 	return ok
 }
 
-// Evict removes another member, which keeps its data and may join again. When it does, absentSince
-// is passed to its Config.Rejoin. absentSince may be zero.
-func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
+// mayReturn reports whether e is a former member that has not been expired. That includes a
+// forgotten one, which keeps its data if it restarts before it learns of its removal.
+func (e Entry) mayReturn() bool { return e.State != Joined && e.Region != expiredRegion }
+
+// Evict removes another member, which keeps its data and may join again.
+func (n *Node) Evict(now time.Time, node string) error {
+	return n.evict(now, node, n.byName[node] != nil, evictedRegion)
+}
+
+// Expire keeps a former member from joining again with its data.
+func (n *Node) Expire(now time.Time, node string) error {
+	return n.evict(now, node, n.roster[node].mayReturn() && node != n.cfg.Node, expiredRegion)
+}
+
+func (n *Node) evict(now time.Time, node string, applies bool, region string) error {
 	n.now = now
-	p := n.byName[node]
-	if p == nil {
+	if !applies {
 		return fmt.Errorf("%w: %q", ErrUnknown, node)
 	}
-	e, next := p.Entry, n.roster.next()
+	e, next := n.roster[node], n.roster.next()
 	e.State, e.Counter = Forgotten, max(next, next+evictionLead)
-	e.Region = evictedPrefix + strconv.FormatInt(max(0, absentSince.Unix()), 10)
+	e.Region = region
 	n.merge([]Entry{e})
 	return nil
 }
 
 // evictsUs reports whether the roster es has a new eviction of this node. It returns false if es
-// still lists a member that, according to this node's roster, an operator has forgotten.
+// still lists a member that, according to this node's roster, is expired or an operator has
+// forgotten.
 func (n *Node) evictsUs(es []Entry) (evicted bool) {
 	for _, e := range es {
 		ours := n.roster[e.Node]
-		if e.State == Joined && ours.State == Forgotten && !ours.isEvicted() && ours.compare(e) > 0 {
+		isGone := ours.State == Forgotten && (!ours.isEvicted() || ours.Region == expiredRegion)
+		if e.State == Joined && isGone && ours.compare(e) > 0 {
 			return false
 		}
 		evicted = evicted || e.Node == n.cfg.Node && e.isEvicted() && e.compare(ours) > 0

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -8,22 +9,23 @@ import (
 // An eviction entry must stay valid for older releases, which reject states above Forgotten and
 // regions longer than MaxName.
 func FuzzEviction(f *testing.F) {
-	f.Add("evicted 1767225600", int64(1767225600))
-	f.Add("evicted -1", time.Time{}.Unix())
-	f.Fuzz(func(t *testing.T, region string, seconds int64) {
+	f.Add("evicted 1767225600", false)
+	f.Add("evicted -1", true)
+	f.Fuzz(func(t *testing.T, region string, expire bool) {
 		e := Entry{Node: "b", Region: region[:min(len(region), MaxName)], Addr: "10.0.0.2:7946", Writer: 2, Counter: 1}
 		if since, _ := (Entry{Region: region, State: Forgotten}).evicted(); e.isEvicted() || since.Before(time.Time{}) {
 			t.Errorf("%q is read as an eviction since %v", region, since)
 		}
 		n := New(Config{Node: "a", Announced: announcing(Version)}, epoch, []Entry{e})
-		seconds %= 1 << 40
-		err := n.Evict(epoch, "b", time.Unix(seconds, 0))
+		err := n.Evict(epoch, "b")
+		if expire {
+			err = errors.Join(err, n.Expire(epoch, "b"))
+		}
 		e = n.roster["b"]
 		since, ok := e.evicted()
 		isEviction := ok && e.Valid() && e.State == Forgotten
-		wrongTime := since.IsZero() != (seconds <= 0) || seconds > 0 && since.Unix() != seconds
-		if err != nil || !isEviction || wrongTime {
-			t.Errorf("an eviction since %d is %+v, %v", seconds, e, err)
+		if err != nil || !isEviction || since.IsZero() == expire || e.mayReturn() == expire {
+			t.Errorf("an eviction with expire=%v is %+v, %v", expire, e, err)
 		}
 	})
 }
@@ -32,7 +34,7 @@ func TestSidesThatEvictedEachOtherMerge(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(2)
 	for i, n := range nodes {
-		if err := n.Evict(c.now, nodes[1-i].name, c.now); err != nil {
+		if err := n.Evict(c.now, nodes[1-i].name); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,11 +56,11 @@ func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	nodes := c.grow(3)
 	a, b := nodes[0], nodes[1]
 	for _, n := range nodes[:2] {
-		n.Evict(c.now, "c", c.now)
+		n.Evict(c.now, "c")
 	}
 	nodes[2].MergeRoster(c.now, a.Roster())
 	a.MergeRoster(c.now, nodes[2].Roster())
-	a.Evict(c.now, "b", c.now)
+	a.Evict(c.now, "b")
 	b.MergeRoster(c.now, a.Roster())
 	if b.View().Rejoins != 1 {
 		t.Error("b returns with its vote")
@@ -71,7 +73,7 @@ func TestAForgottenNodeEvictsNobody(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(2)
 	a, b := nodes[0], nodes[1]
-	a.Evict(c.now, "b", c.now)
+	a.Evict(c.now, "b")
 	b.Forget(c.now, "a")
 	cfg := b.cfg
 	cfg.Writer, cfg.Rejoin = cfg.Writer+1, func(time.Time) bool { return false }

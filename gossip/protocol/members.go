@@ -134,6 +134,8 @@ func (n *Node) Forget(now time.Time, node string) error {
 	switch {
 	case node == n.cfg.Node:
 		return errors.New("gossip: a node cannot remove itself; stop it, and it leaves the cluster")
+	case e.Region == expiredRegion:
+		return nil
 	case e.isEvicted():
 		e.Region = ""
 	case !known || e.State == Forgotten || e.State == Left && isNonVoter(e.Node, e.Writer):

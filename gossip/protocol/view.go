@@ -61,6 +61,7 @@ type Member struct {
 	Version            int           // the announced Version, or 0 if none is known; package gossip remembers it while the member is down
 	IsTooOld           bool          // this run of the member has announced less than MinVersion, so it is never reached
 	NonVoter           bool          // this run of the member never votes
+	MayReturn          bool          // it is a former member, and has not been expired
 	IsSyncing          bool          // this node is sending it all items, and that advances. Lag counts from the start of that
 }
 
@@ -70,7 +71,8 @@ func (n *Node) View() *View {
 		LacksCluster: n.lacksCluster(), AwaitsSync: n.sync.needed, Load: n.load.Load,
 		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
-		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
+		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State,
+			NonVoter: isNonVoter(e.Node, e.Writer), MayReturn: e.mayReturn()}
 		if p := n.byName[e.Node]; p != nil {
 			m.ProvenAt = p.provenAt
 			m.HeardAt = p.heardAt

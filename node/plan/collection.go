@@ -239,7 +239,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (row uint32) {
 // gossip may still be delivering those.
 func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
 	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // skip records that expire soon, which some nodes may have dropped
-	expired := crdt.StampAt(soon.Add(-ledger.TombstoneTTL))
+	expired := r.c.expiredBy(soon)
 	var p ledger.Packer
 	var encoded []byte
 	r.c.each(0, func(item uint32, e entry) bool {

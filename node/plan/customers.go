@@ -80,6 +80,9 @@ type Config struct {
 	// OnlyHashed reports whether all limits that use the named key store only the hashes of its
 	// values. It must not call Customers, and may be nil.
 	OnlyHashed func(key string) bool
+	// Acknowledged returns the time up to which every node that may return has the tombstones. Later
+	// ones do not expire. It must not call Customers, and may be nil.
+	Acknowledged func() crdt.Stamp
 }
 
 // These constants limit how many records a node accepts from operators. From peers and stores, it

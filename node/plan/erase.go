@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -233,7 +234,7 @@ func (c *Customers) removeGrants(remove func(*grant) bool) {
 func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	now := c.Now()
 	c.removeGrants(func(g *grant) bool { return g.Until < now.Unix() && !inUse(g.Limit, g.Window) })
-	c.dropTombstones(crdt.StampAt(now.Add(-ledger.TombstoneTTL)))
+	c.dropTombstones(c.expiredBy(now))
 	excess := c.Len().Tombstones - c.mostTombstones
 	if excess <= 0 {
 		return
@@ -257,6 +258,15 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 			c.Dropped.Record(dropped.TombstoneNoMemory)
 		}
 	}
+}
+
+// expiredBy returns the stamp up to which tombstones have expired at a time.
+func (c *Customers) expiredBy(now time.Time) crdt.Stamp {
+	until := crdt.StampAt(now.Add(-ledger.TombstoneTTL))
+	if c.Acknowledged != nil {
+		until = min(until, c.Acknowledged())
+	}
+	return until
 }
 
 // dropTombstones removes the tombstones up to and including the given stamp, and returns how many

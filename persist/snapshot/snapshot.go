@@ -77,6 +77,9 @@ type Config struct {
 	// Paused, if not nil, reports whether Run must leave the stores alone for now.
 	Paused func() bool
 
+	// MayShare, if not nil, is called before each write to a shared store, which fails with its error.
+	MayShare func() error
+
 	// Erasures, if not nil, returns a number that changes after data was erased from the State.
 	// Older values that may have it are then removed early.
 	Erasures func() uint64

@@ -95,7 +95,14 @@ func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, er
 	}
 	within, cancel := m.withDeadline(ctx, r, size)
 	defer cancel()
-	err = m.call(within, r, "put", func(ctx context.Context, s persist.Store) error { return s.Put(ctx, values) })
+	err = m.call(within, r, "put", func(ctx context.Context, s persist.Store) error {
+		if m.cfg.Shared && r != disk && m.cfg.MayShare != nil {
+			if err := m.cfg.MayShare(); err != nil {
+				return &persist.Error{Store: s.Name(), Op: "put", Kind: persist.Failed, Err: err}
+			}
+		}
+		return s.Put(ctx, values)
+	})
 	err = m.noteStored(r, parts, err)
 	if m.finishing != nil {
 		m.finishing[r] = err != nil

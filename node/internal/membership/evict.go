@@ -41,7 +41,7 @@ func (s *Service) forgetSilent(now time.Time, v *gossip.View) {
 			s.Log.Info("removed an unreachable non-voting member", "member", m.Node)
 		}
 		if !m.NonVoter {
-			s.evictIfDue(v, m)
+			s.evictIfDue(m)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func (s *Service) forgetSilent(now time.Time, v *gossip.View) {
 func (s *Service) followVotes(v *gossip.View, before *refill.Authority) {
 	a := s.Refill.State.Load()
 	if a.Majority {
-		s.inMajorityAt.Store(s.Wall().UnixMilli())
+		s.inMajorityAt.Store(s.Wall().Unix())
 	}
 	votes, _ := a.Votes()
 	if had, _ := before.Votes(); votes < had || a.Absent() > before.Absent() {
@@ -63,7 +63,7 @@ func (s *Service) followVotes(v *gossip.View, before *refill.Authority) {
 			}
 		}
 	}
-	if node := a.SurplusExcept(s.Strict.Needs); node != "" && s.evict(v, node) == nil {
+	if node := a.SurplusExcept(s.Strict.Needs); node != "" && s.Gossip.Evict(node) == nil {
 		s.Log.Warn("too many replaced members are unreachable; removed the oldest one from the cluster", "member", node)
 	}
 }
@@ -72,7 +72,7 @@ func (s *Service) followVotes(v *gossip.View, before *refill.Authority) {
 // member that has lost its vote, because the nodes do not agree on evictions, and evicting a voter
 // could leave two majorities. Such a member goes at once if it has announced its stop, and the
 // cluster has enough voters.
-func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
+func (s *Service) evictIfDue(m *gossip.Member) {
 	a := s.Refill.State.Load()
 	wanted := s.Voters()
 	silent := s.silent[m.Writer]
@@ -88,33 +88,17 @@ func (s *Service) evictIfDue(v *gossip.View, m *gossip.Member) {
 	default:
 		return
 	}
-	if err := s.evict(v, m.Node); err != nil {
+	if err := s.Gossip.Evict(m.Node); err != nil {
 		s.Log.Info("member was not removed", "member", m.Node, "err", err) // another node was faster
 	}
 }
 
-// evict removes an unreachable member in a way that lets it return with its data.
-func (s *Service) evict(v *gossip.View, node string) error {
-	absentSince := s.Limiter.Now()
-	for _, m := range v.Members {
-		if m.Node == node {
-			absentSince = absentSince.Add(-s.silent[m.Writer])
-		}
-	}
-	return s.Gossip.Evict(node, absentSince)
-}
-
 // Rejoin implements gossip.Config.Rejoin. It reports whether this node may return with its data
-// after the cluster has removed it as unreachable. It may not if it was absent for longer than the
+// after the cluster has evicted or expired it. It may not if it was absent for longer than the
 // cluster remembers erasures, because its data could bring erased customers back.
 func (s *Service) Rejoin(absentSince time.Time) bool {
-	// absentSince comes from a peer, which cannot count the time before its own start. Prefer the
-	// time when this node last had a majority, if that is earlier.
-	if own := s.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() {
-		absentSince = time.UnixMilli(own)
-	}
 	if !absentSince.IsZero() && s.Wall().Sub(absentSince) >= ledger.TombstoneTTL {
-		s.Log.Error("this node was absent for longer than erasures are remembered, so it cannot rejoin with its data", "since", absentSince)
+		s.Log.Error("this node was absent for longer than erasures are remembered, so it cannot rejoin with its data")
 		return false
 	}
 	s.Strict.Rejoin()

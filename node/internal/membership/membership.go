@@ -4,6 +4,7 @@
 //
 //	leave.go   whether a stopping node leaves, or keeps its vote
 //	evict.go   removing silent members, and rejoining
+//	absence.go how long tombstones are kept for absent nodes
 //	forget.go  removing a member on an operator's request
 //	voters.go  the setting gossip.voters
 package membership
@@ -39,7 +40,8 @@ type Service struct {
 	Storage *storage.Service
 	Log     *slog.Logger
 
-	inMajorityAt atomic.Int64 // Unix ms at which this node last had a majority, or else when its previous run ended; 0: unknown
+	inMajorityAt atomic.Int64 // Unix seconds at which this node last had a majority; 0: unknown
+	absent       guardedAbsences
 
 	// Tick owns the rest.
 	looked     time.Time                // when it last looked for silent members
@@ -48,9 +50,9 @@ type Service struct {
 }
 
 // Open is called before the first Tick. endedMS is when the previous run ended, in Unix
-// milliseconds, or 0.
+// milliseconds, or 0. It stands in for the last majority if LoadState had none.
 func (s *Service) Open(endedMS int64) {
-	s.inMajorityAt.Store(endedMS)
+	s.inMajorityAt.CompareAndSwap(0, endedMS/1000)
 }
 
 // Tick follows each tick of the refill clock. before is the state of the previous one.
@@ -60,7 +62,9 @@ func (s *Service) Tick(now time.Time, v *gossip.View, before *refill.Authority) 
 	s.followVotes(v, before)
 }
 
-// Handlers returns the handlers for the calls of stopping peers.
+// Handlers returns the handlers for the calls of peers.
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
-	return map[gossip.Method]gossip.Handler{peerapi.MethodIsStopping: s.answerIsStopping, peerapi.MethodStopped: s.answerStopped}
+	return map[gossip.Method]gossip.Handler{
+		peerapi.MethodIsStopping: s.answerIsStopping, peerapi.MethodStopped: s.answerStopped, peerapi.MethodDepartures: s.answerDepartures,
+	}
 }

@@ -30,4 +30,6 @@ const (
 	MethodStopped       gossip.Method = 34 // note that the caller has stopped without leaving
 	MethodFindings      gossip.Method = 35 // send your findings
 	MethodMemoryHistory gossip.Method = 36 // send what memory.Budget.SaveState returns
+
+	MethodDepartures gossip.Method = 45 // say how long former members have been away
 )

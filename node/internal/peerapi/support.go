@@ -3,8 +3,11 @@ package peerapi
 import "github.com/openclaw/edge/gossip"
 
 // A feature that nodes of gossip.MinVersion lack gets a constant in this file, with the first
-// version that has it. The constant goes once gossip.MinVersion has reached it. No feature needs one
-// at present. The versions of limit settings are in crdt/settags.go.
+// version that has it. The constant goes once gossip.MinVersion has reached it. The versions
+// of limit settings are in crdt/settags.go.
+
+// DeparturesSince is the version that introduced MethodDepartures.
+const DeparturesSince = 15
 
 // Supports reports whether a member is known to have the feature that the version since introduced.
 //

@@ -66,8 +66,9 @@ type Config struct {
 
 	Logger        *slog.Logger
 	Dropped       *dropped.Recorder
-	HasData       func() bool // see lifecycle.HasData
-	StillStopping func()      // called every few seconds while the final snapshot is being written
+	HasData       func() bool  // see lifecycle.HasData
+	MayShare      func() error // see snapshot.Config
+	StillStopping func()       // called every few seconds while the final snapshot is being written
 }
 
 // Service saves a node's data to its stores, and restores it:
@@ -130,7 +131,7 @@ func (s *Service) Open() error {
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
-		Paused:     s.awaitsUpgrade,
+		Paused: s.awaitsUpgrade, MayShare: s.cfg.MayShare,
 		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was
-// away for longer can bring the value back.
+// TombstoneTTL is how long the removal of a value, and an erasure, are remembered. They are kept for
+// longer while a node that may return can lack them; see package membership.
 const TombstoneTTL = 35 * 24 * time.Hour
 
 // Register is a last-writer-wins value. An empty Value with a timestamp in At is a tombstone, which

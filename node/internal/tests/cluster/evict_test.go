@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -62,7 +61,7 @@ func wantMembers(o *harness.Operator, want int) {
 func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)
-	for _, how := range []string{"runs", "is down", "is down for 34 days", "has stopped", "restarts", "runs, with another", "is down, with another", "restarts, with another"} {
+	for _, how := range []string{"runs", "is down", "is down for 40 days", "has stopped", "restarts", "runs, with another", "is down, with another", "restarts, with another"} {
 		t.Run(how, func(t *testing.T) {
 			lost := 1 + strings.Count(how, "another")
 			evicting(t, 2*lost+1, func(net *memnet.Network, nodes []*harness.Operator) {
@@ -87,8 +86,8 @@ func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 					time.Sleep(20 * time.Second)
 					down = false
 				}
-				if strings.Contains(how, "34 days") {
-					first.Config.WallAhead = 34 * 24 * time.Hour
+				if strings.Contains(how, "40 days") {
+					first.Config.WallAhead = days40
 				}
 				split(net, false, away, rest)
 				if down {
@@ -116,31 +115,22 @@ func wantSales(o *harness.Operator, sellers []*harness.Operator) {
 	}
 }
 
-func TestDataIsSetAsideAfterForgetOrALongAbsence(t *testing.T) {
+func TestDataIsSetAsideAfterForget(t *testing.T) {
 	seeds.SkipSlow(t)
-	const days35 = 35 * 24 * time.Hour
-	for _, how := range []string{"forget", "forget after the eviction", "35 days", "35 days, evicted on the last", "35 days, without a clock file"} {
+	for _, how := range []string{"forget", "forget after the eviction"} {
 		t.Run(how, func(t *testing.T) {
 			evicting(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 				away, stays := nodes[2], nodes[0]
 				split(net, true, nodes[2:], nodes[:2])
 				sell(away)
 				harness.Kill(away.Machine)
-				if strings.HasSuffix(how, "the last") {
-					harness.RestartAfter(days35, stays.Machine, nodes[1].Machine)
-				}
 				time.Sleep(3 * time.Second)
 				if how != "forget" {
 					time.Sleep(20 * time.Second)
 					wantMembers(stays, 2)
 				}
-				if strings.HasPrefix(how, "35 days") {
-					away.Config.WallAhead = days35
-				} else if err := stays.Forget(away.Config.Node, false); err != nil {
+				if err := stays.Forget(away.Config.Node, false); err != nil {
 					t.Error(err)
-				}
-				if strings.HasSuffix(how, "clock file") {
-					os.Remove(away.Config.DataFile("clock"))
 				}
 				time.Sleep(time.Second)
 				away.Launch()
