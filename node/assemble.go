@@ -100,10 +100,12 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations, Start: n.start}
 	n.accounts = &account.Service{
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit,
+		HasMajority:   n.committer.HasMajority,
+		Fetch:         n.fetchAccounts,
 		Starting:      func() bool { return n.gossip.Addr() != "" && !n.life.caughtUp() },
 		LacksMajority: n.lacksMajority,
 	}
-	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
+	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict})
 	account.UseLog(n.accounts, accountLog)
 	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
 	n.storage = n.newStorage()
@@ -240,7 +242,7 @@ func (n *Node) newCollections() (err error) {
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
 		Applied: n.limitsApplied, Previous: n.history.Previous, ChargeChain: n.chargeChain, FreedBy: freedBy, EachRunningKey: eachRunning,
-		Credited: n.recordCredit, ToppedUp: n.recordTopUp, Denied: n.noteDenial,
+		Credited: n.recordCredit, TopUp: n.topUp, Denied: n.noteDenial,
 	})
 	if err != nil {
 		return err
@@ -252,7 +254,8 @@ func (n *Node) newCollections() (err error) {
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
 		Settled: n.life.caughtUp, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, WasCounted: n.history.WasCounted, Dropped: n.dropped,
 		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt,
-		Journal: n.strict.JournalParts, TookOver: n.history.TookOver,
+		Journal: n.strict.JournalParts, Commit: n.strict.CommitParts, TookOver: n.history.TookOver,
+		HasMajority: func(ctx context.Context) bool { return n.committer.HasMajority(ctx) }, // the committer is created later
 	})
 	return nil
 }
@@ -286,6 +289,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	maps.Copy(all, n.copier.Handlers())
 	maps.Copy(all, n.membership.Handlers())
 	all[peerapi.MethodRelayCommit] = n.answerRelayCommit
+	all[peerapi.MethodAccounts] = n.answerAccounts
 	all[peerapi.MethodCommit] = n.committer.Receive
 	all[peerapi.MethodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer

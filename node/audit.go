@@ -1,13 +1,16 @@
 package node
 
 import (
+	"context"
+
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Node promotes Credit and TopUp from its embedded Limiter, which calls the functions below to
-// write them to the audit log. Overriding them with methods of *Node would not work, because the
+// Node promotes Credit and TopUp from its embedded Limiter, which calls the functions below.
+// Overriding them with methods of *Node would not work, because the
 // promoted methods are also in the method set of a Node value.
 
 func (n *Node) recordCredit(a *limiter.Ask, text string, requested int64, err error) {
@@ -16,8 +19,14 @@ func (n *Node) recordCredit(a *limiter.Ask, text string, requested int64, err er
 	n.program.Record(e)
 }
 
-func (n *Node) recordTopUp(a *limiter.Ask) {
-	e := n.decisions.Event(audit.TopUp, a, "")
-	e.Amount = &a.Cost
-	n.program.Record(e)
+func (n *Node) topUp(l *limiter.Limit, key string, tokens int64) error {
+	out, err := n.accounts.TopUp(context.Background(), account.TopUp{Limit: l.Name, Key: key, Tokens: tokens})
+	if out.ID != "" {
+		e := n.decisions.Event(audit.TopUp, &limiter.Ask{Key: key, Decision: limiter.Decision{Limit: l, Cost: tokens}}, "")
+		e.Amount = &out.Tokens
+		e.Details = []any{"id", out.ID}
+		e.Err = err
+		n.program.Record(e)
+	}
+	return err
 }

@@ -2,6 +2,8 @@ package node
 
 import (
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
@@ -25,8 +27,9 @@ func (n *Node) newCommitter() *durable.Committer {
 	}
 	return durable.New(durable.Config{
 		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log, Dropped: n.dropped,
-		View: n.gossip.View,
-		Send: n.sendEntry,
+		View:  n.gossip.View,
+		Empty: durable.Batch{Kind: account.RecordsKind, Data: ledger.EmptyBatch()},
+		Send:  n.sendEntry,
 	})
 }
 

@@ -54,6 +54,10 @@ type Request struct {
 	// that is being limited: a replay is free.
 	IdempotencyKey string
 	TTL            time.Duration // the lifetime of a reservation or an idempotency key; 0 means one minute
+
+	// WithoutMajority is confirm=none: the reset of a quota with an IdempotencyKey succeeds even if no
+	// majority of the voters confirms it.
+	WithoutMajority bool
 }
 
 // Result is the decision on a Request. For a group, it describes the limit that denied the request,
@@ -124,6 +128,7 @@ func (n *Node) requestOf(r *Request) (req decision.Request, err error) {
 		return req, api.Refuse("unknown Op %d", r.Op)
 	}
 	req = decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.program}
+	req.WithoutMajority = r.WithoutMajority
 	if r.HTTP != nil && r.Op == OpReserve {
 		return req, api.Refuse("a reservation applies to all limits of its group; omit HTTP, and set Key or Keys")
 	}

@@ -17,6 +17,7 @@
 //	env          the environment variable that is read if the flag is not given
 //	default      on a flag: its default, instead of the field's initial value; on a command: selects it if no command is named
 //	enum         the allowed values, separated by commas
+//	bare         the value of a flag that is given without =, which then does not read the next word
 //	placeholder  what stands for the value in the help
 //	required     a flag that must be given
 //	optional     an argument that need not be given
@@ -65,7 +66,7 @@ type Value struct {
 	Complete             string
 	arg, required, given bool
 	isDefault            bool
-	orFlag               string
+	orFlag, bare         string
 	field                reflect.Value
 }
 
@@ -109,7 +110,7 @@ func (c *Command) describe(fields reflect.Value) {
 func newValue(field reflect.Value, kind reflect.StructField) *Value {
 	tag := kind.Tag
 	v := &Value{Name: nameOf(kind), Short: tag.Get("short"), Default: tag.Get("default"), Env: tag.Get("env"),
-		Placeholder: tag.Get("placeholder"), Complete: tag.Get("complete"), orFlag: tag.Get("or"), field: field}
+		Placeholder: tag.Get("placeholder"), Complete: tag.Get("complete"), orFlag: tag.Get("or"), bare: tag.Get("bare"), field: field}
 	if v.Default == "" && !field.IsZero() {
 		v.Default = fmt.Sprint(field)
 	}

@@ -113,6 +113,8 @@ func (l *line) readFlag(word string) error {
 			return f.set(value)
 		case f.isBool():
 			return f.set("true")
+		case f.bare != "":
+			return f.set(f.bare)
 		}
 		l.flag = f
 		return nil

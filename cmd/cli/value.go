@@ -109,6 +109,9 @@ func (v *Value) Summary() string {
 	if v.arg || v.isBool() {
 		return v.label()
 	}
+	if v.bare != "" {
+		return v.label() + "[=" + strings.Join(v.Enum, "|") + "]"
+	}
 	text := v.Placeholder
 	switch {
 	case text != "":

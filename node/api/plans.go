@@ -36,6 +36,8 @@ type Customer struct {
 	BlockedUntil *time.Time `json:"blocked_until,omitempty"` // when the block ends; nil: never
 	BlockedBy    string     `json:"blocked_by,omitempty"`    // a blocked network that contains this address, as in ip=203.0.113.0/24; not in lists
 
+	KeptBlock bool `json:"kept_block,omitempty"` // after a write: the existing block has stayed, because it lasts longer than the requested one
+
 	AlsoWritten []string `json:"also_written,omitempty"` // after a write: the further entries that it has changed, such as a wider network
 
 	Hashed bool `json:"hashed,omitempty"` // the value in Customer is the hash of a key; only in lists

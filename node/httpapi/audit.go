@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"net/url"
@@ -71,10 +72,10 @@ func (s *API) recordChange(r *http.Request, c *account.Change, err error) {
 	case c.Blocked == nil:
 	case *c.Blocked == "":
 		record(audit.Event{Action: audit.Unblock})
-	case now.BlockedUntil != nil:
-		record(audit.Event{Action: audit.Block, Details: []any{"blocked", *c.Blocked, "blocked_until", *now.BlockedUntil}})
+	case now.BlockedUntil != nil: // this may be a longer block that has stayed
+		record(audit.Event{Action: audit.Block, Details: []any{"blocked", now.Blocked, "blocked_until", *now.BlockedUntil}})
 	default:
-		record(audit.Event{Action: audit.Block, Details: []any{"blocked", *c.Blocked}})
+		record(audit.Event{Action: audit.Block, Details: []any{"blocked", cmp.Or(now.Blocked, *c.Blocked)}})
 	}
 	for _, limit := range slices.Sorted(maps.Keys(c.Overrides)) {
 		e := overrideEvent(limit, c.Overrides[limit])

@@ -5,30 +5,35 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/errcode"
+	"github.com/openclaw/edge/node/internal/durable"
 )
 
-const confirmParam = "confirm"
-
-// confirmable lets the handler of an account write accept ?confirm=majority. The handler does not
-// see the parameter.
+// confirmable lets the handler of an account write accept the parameter confirm. The handler does
+// not see it.
 func (s *API) confirmable(next handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-		values := r.URL.Query()[confirmParam]
-		if values == nil || s.isConfiguredName(r, rest, confirmParam) {
+		values := r.URL.Query()[decision.ConfirmArg]
+		if values == nil || s.isConfiguredName(r, rest, decision.ConfirmArg) {
 			return next(w, r, rest)
 		}
-		if !slices.Equal(values, []string{"majority"}) {
-			return 0, errcode.With(api.CodeNotApplied, api.Refuse(`confirm must be given once, with the value "majority"; nothing was changed`))
+		withoutMajority, err := decision.ParseConfirm(strings.Join(values, ","))
+		if err != nil {
+			return 0, err
 		}
-		fields := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(f string) bool { return strings.HasPrefix(f, confirmParam+"=") })
-		r = r.Clone(account.WithConfirm(r.Context()))
-		r.URL.RawQuery = strings.Join(fields, "&")
-		return next(w, r, rest)
+		if withoutMajority {
+			r = r.WithContext(durable.WithoutMajority(r.Context()))
+		}
+		return next(w, withoutParam(r, decision.ConfirmArg), rest)
 	}
+}
+
+// withoutParam returns a copy of r whose query lacks a parameter.
+func withoutParam(r *http.Request, name string) *http.Request {
+	fields := slices.DeleteFunc(strings.Split(r.URL.RawQuery, "&"), func(f string) bool { return strings.HasPrefix(f, name+"=") })
+	r = r.Clone(r.Context())
+	r.URL.RawQuery = strings.Join(fields, "&")
+	return r
 }
 
 // isConfiguredName reports whether the limit of a top-up has a key or an amount with this name.

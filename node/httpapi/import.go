@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
@@ -23,7 +24,16 @@ const maxImport = 256 << 20
 const maxRepeated = 10
 
 // importPlans handles POST /-/plans, whose body is CSV. It applies all rows or none.
-func (s *API) importPlans(t *transfer) (int, error) {
+func (s *API) importPlans(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	replace, err := readReplace(strings.Join(r.URL.Query()["replace"], ","), r.URL.Query().Has("replace"))
+	if err != nil {
+		return 0, err
+	}
+	serve := s.bulk(func(t *transfer) (int, error) { return s.importFile(t, replace) })
+	return serve(w, withoutParam(r, "replace"), rest)
+}
+
+func (s *API) importFile(t *transfer, replace bool) (int, error) {
 	set := s.Limiter.InForce()
 	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now(), Memory: memory.NewEstimate(s.uploads().Room)}
 	for _, l := range set.All {
@@ -50,13 +60,14 @@ func (s *API) importPlans(t *transfer) (int, error) {
 		if changes[i], err = changeOf(&file.Rows[i]); err != nil {
 			return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[i].Line, err))
 		}
+		changes[i].Replace = replace
 	}
 	file.Rows = nil // frees them before the table grows
 	if err := schema.Memory.Check(account.ImportNeed(s.accounts, changes)); err != nil {
 		return 0, rejectImport(err)
 	}
-	receipt, err := s.accounts.Apply(t.r.Context(), changes)
-	s.recordImport(t.r, len(changes), receipt, err)
+	out, err := s.accounts.Apply(t.r.Context(), changes)
+	s.recordImport(t.r, len(changes), out.Receipt, err)
 	if bad, ok := errors.AsType[*account.ChangeError](err); ok {
 		return 0, rejectImport(fmt.Errorf("line %d: %w", lines[bad.Index], bad.Err))
 	}
@@ -67,7 +78,12 @@ func (s *API) importPlans(t *transfer) (int, error) {
 		file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: this is the customer of line %d in another spelling; where the rows differ, the later one applies",
 			lines[pair[1]], lines[pair[0]]))
 	}
-	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: receipt.Nodes})
+	if kept := out.KeptBlocks; len(kept) > 0 {
+		file.Warnings = append(file.Warnings, fmt.Sprintf(
+			"line %d: the customer's block lasts longer, so it stays (rows with such a block: %d); to shorten them, add replace=true, or --replace to the command",
+			lines[kept[0]], len(kept)))
+	}
+	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: out.Nodes})
 }
 
 // readImport parses the body while it arrives.

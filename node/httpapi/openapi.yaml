@@ -66,7 +66,8 @@ components:
     cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
     tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
     used: {x-go-name: UsedTokens, name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
-    confirm: {name: confirm, in: query, description: "With the value majority, returns 503 unless a majority of the voters, and the leader of strict limits, have the change.", schema: {type: string}}
+    confirm: {name: confirm, in: query, description: "With `majority`, the default, returns 503 unless a majority of the voters has the change. With `none`, this node is enough.", schema: {type: string}}
+    replace: {name: replace, in: query, description: "Lets a temporary block or override replace one that lasts longer. Otherwise the longer block stays, and the override returns 409.", schema: {type: boolean}}
     idempotency_key:
       name: idempotency_key
       in: query
@@ -451,6 +452,7 @@ components:
         blocked: {type: string, description: The reason for the block.}
         blocked_until: {type: string, format: date-time, description: When the block ends. Absent for a permanent block.}
         blocked_by: {type: string, description: "A blocked network that contains this address, as in ip=203.0.113.0/24. Lists omit it."}
+        kept_block: {type: boolean, description: "After a write, true if the existing block has stayed, because it lasts longer than the requested one."}
         also_written: {type: array, items: *string, description: "After a write, the further entries that it has changed, because limits count the customer in several ways."}
         hashed: {type: boolean, description: The customer's value is the hash of a key. Only lists have this field.}
         read_as: *readAs
@@ -871,12 +873,12 @@ paths:
 
           A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
 
-          With an idempotency key, the reset of a quota clears only its confirmed usage, and is remembered for eight days.
+          With an idempotency key, the reset of a quota clears only its confirmed usage, and is remembered for eight days. Only such a reset waits for a majority, and reads `confirm`.
           Any other reset also clears the estimates of open reservations. They refund nothing when they are settled or expire, and only usage above the estimate is charged. A renewal reserves its rest anew.
           A reservation on a node that had not yet heard of a reset in the same second counts as made before it. Near `max_buckets`, a node may evict a bucket that a reset has emptied, and then forgets the reset.
         tags: [decisions]
         security: *write
-        parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}, *once, *ttl]
+        parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}, *once, *ttl, &confirm {$ref: "#/components/parameters/confirm"}]
         responses: {"200": {description: The buckets that were reset., content: {application/json: {schema: {$ref: "#/components/schemas/Buckets"}}}}, default: *error}
       operationId: reset
       summary: Clear a key's usage and lockout
@@ -1020,7 +1022,7 @@ paths:
         description: A lifetime quota returns 400 if it has an allowance by default, in any plan, or in the customer's override.
         tags: [customers]
         security: *write
-        parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}, &confirm {$ref: "#/components/parameters/confirm"}]
+        parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}, *confirm]
         responses: &toppedUp {"200": {description: The change is stored., content: {application/json: {schema: {$ref: "#/components/schemas/ToppedUp"}}}}, default: *error}
       operationId: topUp
       summary: Add to a quota until its window ends
@@ -1257,7 +1259,7 @@ paths:
       responses: &customerResponse {"200": {description: The customer., content: {application/json: {schema: {$ref: "#/components/schemas/Customer"}}}}, default: *error}
     put:
       operationId: setCustomer
-      parameters: [*confirm]
+      parameters: [*confirm, &replace {$ref: "#/components/parameters/replace"}]
       summary: Change a customer's plan, block or overrides
       tags: [customers]
       security: *operator
@@ -1279,7 +1281,7 @@ paths:
         default: *error
     post:
       operationId: importCustomers
-      parameters: [*confirm]
+      parameters: [*confirm, *replace]
       summary: Import plans, blocks and overrides from CSV
       description: |-
         All rows are applied or none. `openclaw-edge plan import --help` describes the file.

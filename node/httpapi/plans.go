@@ -87,10 +87,21 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 	if text, given := p.Get("overrides"); given && err == nil {
 		c.Overrides, err = readOverrides(text)
 	}
+	if err == nil {
+		c.Replace, err = readReplace(p.Get("replace"))
+	}
 	if err != nil {
 		return 0, err
 	}
 	return s.change(w, r, rest, c)
+}
+
+// readReplace parses the parameter that sets account.Change.Replace.
+func readReplace(value string, given bool) (bool, error) {
+	if given && value != "true" && value != "false" {
+		return false, errcode.With(api.CodeNotApplied, api.Refuse("replace must be true or false; nothing was changed"))
+	}
+	return value == "true", nil
 }
 
 // readOverrides parses overrides, which have the same form as a plan:
@@ -138,7 +149,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 
 // readChange reads the parameters of setCustomer.
 func readChange(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
-	names := []string{"plan", "blocked", "blocked_for", "blocked_until", "overrides"}
+	names := []string{"plan", "blocked", "blocked_for", "blocked_until", "overrides", "replace"}
 	p, err := readQueryArgs(r)
 	if err == nil {
 		p, err = receive(w, r, nil).appendArgs(p, "overrides")
@@ -182,8 +193,8 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	receipt, err := s.accounts.Apply(r.Context(), []account.Change{c})
-	if receipt.Nodes > 0 { // the change is in effect, even if there is an error
+	out, err := s.accounts.Apply(r.Context(), []account.Change{c})
+	if out.Nodes > 0 { // the change is in effect, even if there is an error
 		s.recordChange(r, &c, err)
 	}
 	if err != nil {
@@ -193,7 +204,8 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body.Nodes = receipt.Nodes
+	body.Nodes = out.Nodes
+	body.KeptBlock = len(out.KeptBlocks) > 0
 	body.ReadAs = readAs(assumed)
 	body.AlsoWritten = s.otherEntries(&c)
 	return reply(w, body)
@@ -282,7 +294,7 @@ func (s *API) customerBody(a *ledger.Account) api.Customer {
 		Customer: account.ShownName(s.accounts, a.Name), Plan: name, Blocked: a.Block.Value,
 		Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a),
 	}
-	if changed := a.Changed(); changed > 0 {
+	if changed := a.Changed(); changed.Time().Unix() > 0 { // a temporary value may have no time; see ledger.Update.Seen
 		at := changed.Time().UTC()
 		body.Changed = &at
 	}

@@ -85,7 +85,7 @@ func (s *API) buildRoutes() {
 		{"DELETE", "/-/plans/{customer}", access.Operator, s.confirmable(s.clearCustomer)},
 		{"POST", "/-/erase/{customer}", access.Operator, s.confirmable(s.erase)},
 		{"GET", "/-/plans", access.Operator, s.complete(withQuery(s.customers, "from", "orphaned"))},
-		{"POST", "/-/plans", access.Operator, s.confirmable(s.bulk(s.importPlans))},
+		{"POST", "/-/plans", access.Operator, s.confirmable(s.importPlans)},
 		{"POST", "/v1/take", access.Open, s.takeBatch},
 		{"GET", "/v1/ratings", access.Reads, withQuery(s.ranking, "top", "prefix")},
 		{"DELETE", "/v1/ratings", access.Operator, withQuery(s.removePrefix, "prefix")},

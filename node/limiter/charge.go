@@ -197,23 +197,18 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 }
 
 // TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which
-// is an *api.Refusal, nothing has changed.
+// is an *api.Refusal, the top-up does not count.
 //
-// It stores the top-up in the bucket itself and not in a separate record. Unlike a top-up through
-// the node's API, it is not idempotent and is not written to disk at once.
+// In a node, it is a top-up of the HTTP API without an ID: it returns once a majority of the voters
+// has it. A Limiter outside a node stores the top-up in the bucket itself.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	n.start.Use()
+	if n.cfg.TopUp != nil {
+		return n.cfg.TopUp(l, key, tokens)
+	}
 	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
 		return err
 	}
-	err := n.storeTopUp(l, key, tokens)
-	if err == nil && n.cfg.ToppedUp != nil {
-		n.cfg.ToppedUp(&Ask{Key: key, Decision: Decision{Limit: l, Cost: tokens}})
-	}
-	return err
-}
-
-func (n *Limiter) storeTopUp(l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}

@@ -72,6 +72,26 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
+// AccountBatch encodes the accounts and erasures of the first customers in whos as a batch of
+// Records, and returns how many it covers: as many as fit into max bytes, but at least one. The
+// batch is nil if they have no records. It is for use within this module.
+func AccountBatch(c *Customers, whos []ledger.Who, max int) (batch []byte, covered int) {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	var p ledger.Packer
+	for _, who := range whos {
+		records := c.appendErasures(nil, who)
+		if e := c.at(who); e != nil {
+			records = append(records, new(e.account()))
+		}
+		if len(records) > 0 && !p.AddAll(records, max) {
+			break
+		}
+		covered++
+	}
+	return p.Take(nil), covered
+}
+
 // entry returns the record for an item ID. The result is valid while the caller holds the lock. If
 // the record is an account, it is stored in *room, which avoids an allocation.
 func (c *Customers) entry(item uint32, room *ledger.Account) entry {

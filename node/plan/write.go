@@ -124,7 +124,11 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 		} else {
 			a.IsHash = c.isHash(u.Key, u.Value)
 		}
-		w := a.Write(u, max(now, c.erasedAt(whos[i])))
+		erasedAt := c.erasedAt(whos[i])
+		if u.Seen != 0 {
+			u.Seen = max(u.Seen, erasedAt)
+		}
+		w := a.Write(u, max(now, erasedAt))
 		a.Merge(&w)
 		c.touch(itemOf(accountItem, c.put(c.rowOf(whos[i]), &a)))
 		written = append(written, w)

@@ -161,6 +161,10 @@ type Config struct {
 
 	// Journal writes records and their buckets to the journal of this node. It may be nil.
 	Journal func([]Part)
+	// Commit is like Journal, but fails unless a majority of the voters has them. It may be nil.
+	Commit func([]Part) error
+	// HasMajority reports whether Commit would succeed now. It must be set if Commit is.
+	HasMajority func(context.Context) bool
 
 	// WindowAt returns the first generation of the window in which a limit counted at such a time, or 0 if it was not a quota. It may be nil.
 	WindowAt func(limit string, at int64) uint32

@@ -73,9 +73,7 @@ func (b *billing) topUpMeanwhile() (end func()) {
 		for !isClosed(stop) {
 			b.sent++
 			for successes, deadline := 0, b.Now()+3*time.Minute; successes < 2 && b.Now() < deadline; time.Sleep(150 * time.Millisecond) {
-				// Count only writes with several copies, because a lone node may be the next to
-				// lose its disk.
-				if copies, err := nodetest.TopUp(b.anyNode(random), "prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil && copies > 1 {
+				if _, err := nodetest.TopUp(b.anyNode(random), "prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil {
 					successes++
 				}
 			}

@@ -4,15 +4,28 @@ import "strings"
 
 // confirmFlag adds --confirm to the commands that change an account.
 type confirmFlag struct {
-	Confirm bool `help:"Fail unless a majority of the nodes, and the leader of strict limits, have the change."`
+	Confirm string `enum:"majority,none" bare:"majority" help:"Who must have the change: a majority of the voters, which is the default, or only this node."`
 }
 
-// withConfirm adds the parameter of --confirm to a path.
-func withConfirm(path string) string {
-	if strings.Contains(path, "?") {
-		return path + "&confirm=majority"
+// replaceFlag adds --replace to the commands that can set a temporary block or override.
+type replaceFlag struct {
+	Replace bool `help:"Let a temporary block or override replace one that lasts longer, which then does not return."`
+}
+
+// addTo adds the parameter of --replace to a path.
+func (f replaceFlag) addTo(path string) string {
+	if f.Replace {
+		return withParam(path, "replace=true")
 	}
-	return path + "?confirm=majority"
+	return path
+}
+
+// withParam appends NAME=VALUE to the query of a path.
+func withParam(path, param string) string {
+	if strings.Contains(path, "?") {
+		return path + "&" + param
+	}
+	return path + "?" + param
 }
 
 // warnUnapplied warns if the node has recorded usage of a strict limit that the leader has not

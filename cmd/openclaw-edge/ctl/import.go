@@ -8,6 +8,7 @@ import (
 
 type planImportCmd struct {
 	File string `arg:"" help:"CSV file to import, or - for standard input."`
+	replaceFlag
 	confirmFlag
 }
 
@@ -20,7 +21,8 @@ and LIMIT.refill_rate to override a rate. An empty cell changes nothing, and "-"
     acme,pro,,250000
     initech,-,card declined,
 
-An override can have an expiry in its cell, as in "250000 for 7d" or "250000 until 2030-01-31".
+An override can have an expiry in its cell, as in "250000 for 7d" or "250000 until 2030-01-31". Without --replace, it is an error
+if the customer's override lasts longer, and a temporary block leaves a longer one in place.
 An unknown column is an error, unless it is a description such as notes, or its name starts with #.
 If any row is invalid, the error names its line and nothing is applied.
 
@@ -45,7 +47,7 @@ func (*planImportCmd) Examples() string {
 func (c *planImportCmd) Run(s *session) error {
 	s.confirm = c.Confirm
 	var got api.Imported
-	if err := s.upload("/-/plans", c.File, &got); err != nil {
+	if err := s.upload(c.addTo("/-/plans"), c.File, &got); err != nil {
 		return err
 	}
 	s.say("imported %s", Plural(got.Customers, "customer"))

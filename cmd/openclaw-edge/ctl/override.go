@@ -18,6 +18,7 @@ type planOverrideCmd struct {
 	Numbers []string `arg:"" name:"limit=value" complete:"limits" help:"LIMIT=CAPACITY, LIMIT.refill_rate=RATE, or LIMIT=none to remove the override."`
 	For     *string  `placeholder:"DURATION" help:"End the overrides after this long, such as 30m, 24h or 7d."`
 	Until   *string  `placeholder:"TIME" help:"End the overrides at this time, such as 2030-01-31T18:00:00Z."`
+	replaceFlag
 	confirmFlag
 }
 
@@ -25,7 +26,8 @@ func (*planOverrideCmd) Help() string {
 	return `An override takes precedence over the customer's plan. It replaces any earlier override of the same limit, so set the capacity and the rate
 in one command. Overrides of other limits are kept. A capacity of 0 allows only top-ups, and "unlimited" counts usage without ever denying it.
 
-Without --for or --until, an override lasts until you remove it. When it expires, the plan or the default applies, and not an earlier override.`
+Without --for or --until, an override lasts until you remove it. When it expires, the plan or the default applies, and not an earlier override.
+So a temporary override replaces one that lasts longer only with --replace.`
 }
 
 func (*planOverrideCmd) Examples() string {
@@ -49,7 +51,7 @@ func (c *planOverrideCmd) Run(s *session) error {
 	if err != nil {
 		return err
 	}
-	return c.send(s, request{method: "PUT", path: c.path(), header: http.Header{"Content-Type": {"application/json"}}, body: bytes.NewReader(body)})
+	return c.send(s, request{method: "PUT", path: c.addTo(c.path()), header: http.Header{"Content-Type": {"application/json"}}, body: bytes.NewReader(body)})
 }
 
 // addExpiry adds --for or --until to each override that is set.

@@ -77,6 +77,9 @@ func (c *customerArg) send(s *session, r request) error {
 		s.say("overrides: %s", text)
 	}
 	s.sayNodes(got.Nodes)
+	if got.KeptBlock {
+		s.warn("the existing block lasts longer, so it stays; to shorten it, add --replace")
+	}
 	s.warnReadAs(got.ReadAs)
 	return nil
 }
@@ -148,11 +151,13 @@ type planBlockCmd struct {
 	Reason []string `arg:"" help:"Reason for the block. The customer sees it in every denied response."`
 	For    *string  `placeholder:"DURATION" help:"End the block after this long, such as 30m, 24h or 7d."`
 	Until  *string  `placeholder:"TIME" help:"End the block at this time, such as 2030-01-31T18:00:00Z."`
+	replaceFlag
 	confirmFlag
 }
 
 func (*planBlockCmd) Help() string {
-	return `Without --for or --until, the block lasts until you lift it. A new block replaces the customer's previous one, including its expiry.
+	return `Without --for or --until, the block lasts until you lift it. A new block replaces the customer's previous one, unless that
+lasts longer and --replace is not given.
 For a key that is the client's address, the customer can be a network in CIDR notation.`
 }
 
@@ -177,7 +182,7 @@ func (c *planBlockCmd) Run(s *session) error {
 	if c.Until != nil {
 		params.Set("blocked_until", *c.Until)
 	}
-	return c.put(s, "PUT", params)
+	return c.send(s, request{method: "PUT", path: c.addTo(c.path() + "?" + params.Encode())})
 }
 
 type planUnblockCmd struct {

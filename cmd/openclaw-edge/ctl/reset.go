@@ -18,6 +18,7 @@ type resetCmd struct {
 	LockoutOnly bool   `help:"End the lockout and keep the usage."`
 	All         bool   `help:"Reset every key of a limit. Requires the operator token, and changes nothing without --yes."`
 	Yes         bool   `help:"With --all, reset the keys instead of counting them."`
+	Confirm     string `enum:"majority,none" bare:"majority" help:"With --idempotency-key, who must have the reset of a quota: a majority of the voters, which is the default, or only this node."`
 }
 
 func (*resetCmd) Help() string {
@@ -33,6 +34,7 @@ openclaw-edge reset per-user --all --yes`
 }
 
 func (c *resetCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	if c.EncodedKey != "" {
 		key, err := url.PathUnescape(c.EncodedKey)
 		if err != nil || len(c.Key) > 0 {

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -33,7 +34,7 @@ type session struct {
 
 	liveErrs bool        // errs is a terminal, and shows progress
 	header   http.Header // added to every request
-	confirm  bool        // see confirmFlag
+	confirm  string      // see confirmFlag
 	actor    string
 
 	isPartial bool // the node has said that its data is incomplete, and the command has warned of that
@@ -181,6 +182,11 @@ func (p *problem) Error() string {
 	return p.detail + "\n" + p.advice
 }
 
+// notConnectedError means that a request was not sent.
+type notConnectedError struct{ error }
+
+func (e notConnectedError) Unwrap() error { return e.error }
+
 // request is what a command sends to the node.
 type request struct {
 	method, path string
@@ -216,8 +222,8 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	if err := s.requireNode(); err != nil {
 		return nil, err
 	}
-	if s.confirm && r.method != http.MethodGet {
-		r.path = withConfirm(r.path)
+	if s.confirm != "" && r.method != http.MethodGet {
+		r.path = withParam(r.path, "confirm="+s.confirm)
 	}
 	req, err := http.NewRequestWithContext(ctx, r.method, s.base+r.path, r.body)
 	if err != nil {
@@ -234,7 +240,11 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	}
 	resp, err := s.http.Do(req)
 	if err != nil {
-		return nil, s.unreachable(orTimeout(ctx, err))
+		why := s.unreachable(orTimeout(ctx, err))
+		if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+			why = notConnectedError{why}
+		}
+		return nil, why
 	}
 	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.isPartial {
 		s.isPartial = true

@@ -1,9 +1,13 @@
 package ctl
 
 import (
+	"cmp"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -16,7 +20,7 @@ type topupCmd struct {
 }
 
 func (*topupCmd) Help() string {
-	return `With --id, the command is safe to retry. Without it, every call adds tokens.`
+	return `With --id, the command is safe to repeat. Without it, each call generates an ID for its own retries, and adds tokens.`
 }
 
 func (*topupCmd) Examples() string {
@@ -25,18 +29,16 @@ func (*topupCmd) Examples() string {
 
 func (c *topupCmd) Run(s *session) error {
 	s.confirm = c.Confirm
-	if c.ID != "" {
-		s.header = http.Header{"Idempotency-Key": {c.ID}}
-	}
+	id := cmp.Or(c.ID, rand.Text())
 	var t api.ToppedUp
-	if _, err := c.ask(s, "POST", "/v1/topup/", &t, "tokens", strconv.FormatInt(c.Tokens, 10)); err != nil {
+	if err := c.send(s, id, &t); err != nil {
 		return err
 	}
 	what := "topped up by "
 	switch {
 	case t.Revoked:
 		what = "not topped up: this ID belongs to a revoked top-up of "
-	case t.Again:
+	case t.Again && c.ID != "":
 		what = "already topped up by "
 	}
 	s.say("%s%d: %s", what, t.Tokens, leftAfter(&t))
@@ -46,10 +48,44 @@ func (c *topupCmd) Run(s *session) error {
 	if c.ID == "" && t.ID != "" {
 		s.note("top-up ID: %s", name(t.ID))
 	}
-	if !t.Idempotent {
-		s.warn("a retry would add the tokens again; use --id to make retries safe")
-	}
 	return nil
+}
+
+// topUpAttempts is how often a top-up is sent while the node responds with 503.
+const topUpAttempts = 3
+
+// send sends the top-up with an ID. If it fails and may still count, the error names that ID.
+func (c *topupCmd) send(s *session, id string, t *api.ToppedUp) error {
+	if err := s.requireNode(); err != nil {
+		return err
+	}
+	s.header = http.Header{"Idempotency-Key": {id}}
+	mayCount := false
+	for attempt := 1; ; attempt++ {
+		status, body, err := c.call(s, "POST", "/v1/topup/", []string{"tokens", strconv.FormatInt(c.Tokens, 10)})
+		mayCount = mayCount || err != nil && !changedNothing(err)
+		p, isProblem := errors.AsType[*problem](err)
+		if isProblem && p.status == http.StatusServiceUnavailable && attempt < topUpAttempts {
+			select {
+			case <-time.After(time.Second):
+				continue
+			case <-s.ctx.Done():
+			}
+		}
+		_, err = s.decode(status, body, err, t)
+		if err != nil && mayCount {
+			return fmt.Errorf("%w\nThe top-up may count. Repeat the command with --id %s, so that it counts once", err, name(id))
+		}
+		return err
+	}
+}
+
+// changedNothing reports whether a request that failed with err certainly had no effect.
+func changedNothing(err error) bool {
+	if p, ok := errors.AsType[*problem](err); ok {
+		return p.status < http.StatusInternalServerError || p.code != "" && p.code != api.CodeOther
+	}
+	return errors.As(err, new(usageError)) || errors.As(err, new(notConnectedError))
 }
 
 // warnOfTopUp warns if the customer can spend fewer tokens than the top-up's amount.

@@ -26,6 +26,7 @@ type Change struct {
 	Expiry        Expiry               // when the block ends
 	Overrides     map[string]*Override // by limit name
 	Clear         bool                 // also remove all overrides that Overrides does not name
+	Replace       bool                 // a temporary block or override replaces one that lasts longer
 }
 
 // Override is one customer's own capacity and refill rate for one limit. If a field is zero, the
@@ -63,23 +64,37 @@ type ChangeError struct {
 func (e *ChangeError) Error() string { return e.Err.Error() }
 func (e *ChangeError) Unwrap() error { return e.Err }
 
-// Apply validates all changes, applies them in order, and makes them durable. If it returns a
-// *ChangeError, no change was applied.
-func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt, error) {
-	if err := s.awaitStart(ctx); err != nil {
-		return durable.Receipt{}, err
-	}
-	w, err := s.apply(changes)
-	if err != nil {
-		return durable.Receipt{}, err
-	}
-	return s.commit(ctx, w)
+// Applied is the outcome of Apply.
+type Applied struct {
+	durable.Receipt
+	KeptBlocks []int // the indexes of the changes whose block was shorter than the existing one, which has stayed
 }
 
-func (s *Service) apply(changes []Change) (*write, error) {
+// Apply validates all changes, applies them in order, and makes them durable. If it returns a
+// *ChangeError, no change was applied.
+func (s *Service) Apply(ctx context.Context, changes []Change) (out Applied, err error) {
+	if err := s.awaitStart(ctx); err != nil {
+		return out, err
+	}
+	seen := s.fetchAccounts(ctx, changes)
+	w, err := s.apply(changes, seen, &out)
+	if err != nil {
+		return Applied{}, err
+	}
+	out.Receipt, err = s.commit(ctx, w)
+	if err == nil && seen == seenNothing && durable.NeedsMajority(ctx) { // a majority has only just returned
+		err = errNotCompared
+	}
+	return out, err
+}
+
+func (s *Service) apply(changes []Change, seen crdt.Stamp, out *Applied) (*write, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	updates, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.validate(changes) })
+	updates, err := InOneSet(s.Limiter, func() (updates []ledger.Update, err error) {
+		updates, out.KeptBlocks, err = s.validate(changes, seen)
+		return updates, err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +113,7 @@ func (s *Service) apply(changes []Change) (*write, error) {
 		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
 	})
 	records.flush()
+	w.needsLeader = slices.ContainsFunc(changes, func(c Change) bool { return s.hasStrictKey(c.Key) })
 	// Replan has refilled the buckets at the old plan's rate up to now. Send them before the
 	// account records, so that a peer also refills its copies at the old rate before it learns of
 	// the new plan.
@@ -137,17 +153,23 @@ func Precheck(s *Service, c *Change) error {
 	return err
 }
 
-// validate returns the updates for all changes, or a *ChangeError.
-func (s *Service) validate(changes []Change) ([]ledger.Update, error) {
-	updates := make([]ledger.Update, 0, len(changes))
+// validate returns the updates for all changes and Applied.KeptBlocks, or a *ChangeError.
+func (s *Service) validate(changes []Change, seen crdt.Stamp) (updates []ledger.Update, keptBlocks []int, _ error) {
+	updates = make([]ledger.Update, 0, len(changes))
 	for i := range changes {
 		these, err := s.updatesOf(&changes[i])
+		if err == nil && changes[i].yields() {
+			err = s.keepLonger(these, seen)
+		}
 		if err != nil {
-			return nil, &ChangeError{i, err}
+			return nil, nil, &ChangeError{i, err}
+		}
+		if len(these) > 0 && these[0].KeepsBlock {
+			keptBlocks = append(keptBlocks, i)
 		}
 		updates = append(updates, these...)
 	}
-	return updates, nil
+	return updates, keptBlocks, nil
 }
 
 // Values returns the normalized forms of a customer's value. There can be several, because limits

@@ -13,8 +13,8 @@ import (
 	"github.com/openclaw/edge/node/plan"
 )
 
-// eraseMargin is the largest expected disagreement between nodes about when a bucket was last used.
-const eraseMargin = 100 * time.Millisecond
+// clockMargin is the largest expected disagreement between nodes about the time of a use or a write.
+const clockMargin = 100 * time.Millisecond
 
 // Erased is the outcome of an erasure.
 type Erased struct {
@@ -37,11 +37,11 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 		return out, err
 	}
 	// Wait, so that the clock readings in the tombstone are later than all earlier usage on any node.
-	if !delay.Sleep(ctx, eraseMargin) {
+	if !delay.Sleep(ctx, clockMargin) {
 		return out, ctx.Err()
 	}
-	at := s.Limiter.Now().Add(2 * eraseMargin).Truncate(time.Second).Add(time.Second - eraseMargin)
-	var w write
+	at := s.Limiter.Now().Add(2 * clockMargin).Truncate(time.Second).Add(time.Second - clockMargin)
+	w := write{needsLeader: s.hasStrictKey(key)}
 	s.mu.Lock()
 	for _, value := range values {
 		out.Unblocked = out.Unblocked || s.Customers.Of(key, value).Blocked
@@ -52,7 +52,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	s.mu.Unlock()
 	s.purge()
 	if out.Receipt, err = s.commit(ctx, &w); err == nil {
-		delay.Sleep(ctx, at.Add(2*eraseMargin).Sub(s.Limiter.Now()))
+		delay.Sleep(ctx, at.Add(2*clockMargin).Sub(s.Limiter.Now()))
 		s.purge()
 	}
 	return out, err

@@ -1,14 +1,18 @@
 package account
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -16,9 +20,8 @@ import (
 type Log interface {
 	// WriteGrant has the leader call DecideGrant, and merges the committed record.
 	WriteGrant(ctx context.Context, w GrantWrite) (Committed, error)
-	// Confirm reports whether a majority of the voters has the write. If the cluster has a log, the
-	// leader must have it too.
-	Confirm(ctx context.Context, batches []durable.Batch) bool
+	// Commit appends the records of a write to the log, and reports whether the leader has applied them.
+	Commit(ctx context.Context, batches []durable.Batch) bool
 }
 
 // UseLog sets the Log of a Service, and must be called before the first write. The Log is not an
@@ -47,23 +50,38 @@ func (s *Service) isStrictQuota(limit string) bool {
 	return s.log != nil && l != nil && l.Strict && l.Window != crdt.NoWindow
 }
 
-// writeToLog commits g through the log, and adds the committed record to w.
+// hasStrictKey reports whether a strict limit has a key with this name.
+func (s *Service) hasStrictKey(key string) bool {
+	return s.log != nil && s.Limiter.HasStrict() && slices.ContainsFunc(s.Limiter.InForce().All, func(l *limit.Limit) bool {
+		return l.Strict && slices.ContainsFunc(l.Keys, func(name string) bool { return strings.EqualFold(name, key) })
+	})
+}
+
+var (
+	errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "the change is in effect on a majority of the voters, but the leader of strict limits did not confirm it; repeat the request"}
+	errGrantInDoubt = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; repeat the request"}
+)
+
+// writeToLog commits g through the log, and adds the committed record to w. If the result is
+// unknown, it returns the ID with the error.
 func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Granted, error) {
-	hasID, advice := g.ID != "", "repeat the request"
-	if !hasID {
-		g.ID = rand.Text()
-		advice += " with the header Idempotency-Key: " + g.ID
-	}
+	hasID := g.ID != ""
+	g.ID = cmp.Or(g.ID, rand.Text())
 	out, err := s.log.WriteGrant(ctx, g)
-	if errors.Is(err, ErrInDoubt) {
-		return Granted{ID: g.ID, Tokens: g.Tokens}, &api.Refusal{Status: http.StatusServiceUnavailable, Again: hasID,
-			Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; " + advice}
+	isInDoubt := errors.Is(err, ErrInDoubt)
+	if isInDoubt && !hasID { // the caller cannot ask the next leader, so do that here
+		out, err = s.log.WriteGrant(ctx, g)
+		out.Again = false
+	}
+	if isInDoubt && err != nil {
+		return Granted{ID: g.ID, Tokens: g.Tokens}, errGrantInDoubt
 	}
 	if err != nil {
 		return Granted{}, err
 	}
 	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: out.Record})
-	w.isInLog = true
 	out.ID, out.Idempotent = g.ID, hasID
 	return out.Granted, nil
 }
@@ -87,22 +105,4 @@ func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Co
 	}
 	s.unmute(&d)
 	return out, nil
-}
-
-type confirmKey struct{}
-
-// WithConfirm makes the writes of a request fail unless Log.Confirm succeeds.
-func WithConfirm(ctx context.Context) context.Context {
-	return context.WithValue(ctx, confirmKey{}, true)
-}
-
-var errUnconfirmed = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
-	Detail: "the write is in effect on this node, but a majority of the nodes, or the leader of strict limits, did not confirm it; repeat the request"}
-
-func (s *Service) confirm(ctx context.Context, w *write) error {
-	isWanted := s.log != nil && ctx.Value(confirmKey{}) != nil
-	if isWanted && !w.isInLog && !s.log.Confirm(ctx, w.batches) {
-		return errUnconfirmed
-	}
-	return nil
 }

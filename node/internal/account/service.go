@@ -1,14 +1,15 @@
 // Package account implements operators' writes to customers: plans, blocks, overrides, top-ups and
 // erasures. It validates a write, applies it in memory, and returns once the write is durable.
 //
-//	service.go  the Service, and the steps common to all writes
-//	change.go   plans, blocks and overrides
-//	block.go    the note of a block, and expiries
-//	network.go  customers that are networks
-//	hashed.go   customers that are named by a hash
-//	topup.go    grants
-//	log.go      writes that need the log of strict limits, or a majority
-//	erase.go    erasures
+//	service.go    the Service, and the steps common to all writes
+//	change.go     plans, blocks and overrides
+//	block.go      the note of a block, and expiries
+//	temporary.go  temporary values over lasting ones
+//	network.go    customers that are networks
+//	hashed.go     customers that are named by a hash
+//	topup.go      grants
+//	log.go        writes that need the log of strict limits
+//	erase.go      erasures
 package account
 
 import (
@@ -43,7 +44,9 @@ type Service struct {
 
 	// The following fields are nil if the Service runs outside a node. Writes then stay in memory.
 	Commit        durable.Commit
-	Starting      func() bool // reports whether the node is running but has not caught up yet
+	HasMajority   func(context.Context) bool               // reports whether a majority would confirm a write now
+	Fetch         func(context.Context, []ledger.Who) bool // merges the peers' accounts, and reports whether a majority has responded
+	Starting      func() bool                              // reports whether the node is running but has not caught up yet
 	LacksMajority func() bool
 
 	log Log // see UseLog
@@ -120,9 +123,9 @@ func waitUntil(ctx context.Context, done func() bool) bool {
 
 // write collects the batches of one write.
 type write struct {
-	batches []durable.Batch
-	records ledger.Packer
-	isInLog bool // the write has already been committed to the log of strict limits
+	batches     []durable.Batch
+	records     ledger.Packer
+	needsLeader bool // the write changes how a strict limit decides, and is not in the log yet
 }
 
 // addBuckets adds buckets to a write, with the reservations for their keys.
@@ -156,8 +159,14 @@ func (s *Service) commit(ctx context.Context, w *write) (durable.Receipt, error)
 		return durable.Receipt{Nodes: 1}, nil
 	}
 	receipt, err := s.Commit(ctx, w.batches)
-	if err != nil {
-		return receipt, err
+	mayLackLeader := w.needsLeader && receipt.Lacking
+	if err == nil && mayLackLeader && durable.NeedsMajority(ctx) && !s.log.Commit(ctx, w.batches) {
+		err = errNoLeader
 	}
-	return receipt, s.confirm(ctx, w)
+	return receipt, err
+}
+
+// Merge merges a batch of RecordsKind into this node's memory.
+func (s *Service) Merge(batch []byte) error {
+	return s.Customers.Records().Load(batch, s.Limiter.Now(), s.Limiter.Readings())
 }

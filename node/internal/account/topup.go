@@ -49,7 +49,8 @@ type Granted struct {
 }
 
 // TopUp grants a top-up, unless one with the same ID already exists. It makes the grant durable in
-// both cases, because the first attempt may have failed to do so.
+// both cases, because the first attempt may have failed to do so. A top-up without an ID is revoked
+// if that fails.
 func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	if len(t.ID) > ledger.MaxGrantID {
 		return Granted{}, api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(t.ID), ledger.MaxGrantID)
@@ -70,22 +71,64 @@ func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error)
 	if err := s.checkNoAllowance(&g); err != nil {
 		return Granted{}, err
 	}
+	if err := s.checkMajority(ctx, &g); err != nil {
+		return Granted{}, err
+	}
 	var w write
 	var out Granted
 	var err error
 	if s.isStrictQuota(g.Limit) {
-		out, err = s.writeToLog(ctx, g, &w)
-	} else {
-		out, err = s.writeHere(g, &w)
+		if out, err = s.writeToLog(ctx, g, &w); err == nil {
+			out.Receipt, err = s.commit(durable.WithoutMajority(ctx), &w) // the log has one
+		}
+	} else if out, err = s.writeHere(g, &w); err == nil {
+		out.Receipt, err = s.commit(ctx, &w)
 	}
-	if err != nil {
-		return out, err
-	}
-	out.Receipt, err = s.commit(ctx, &w)
-	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && !out.Idempotent { // a plain retry would count again
-		err = &api.Refusal{Status: refusal.Status, Detail: refusal.Detail + " with the header Idempotency-Key: " + out.ID}
+	if err != nil && g.ID == "" && out.ID != "" {
+		return Granted{ID: out.ID}, s.withdraw(ctx, g.TopUp, out.ID)
 	}
 	return out, err
+}
+
+var errNoMajority = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
+	Detail: "this node reaches no majority of the voters that could store the top-up; nothing was changed; retry, or use another node"}
+
+// checkMajority rejects a new top-up before anything has changed, if no majority would confirm it.
+// It asks the peers, because a node needs seconds to notice that it is cut off.
+func (s *Service) checkMajority(ctx context.Context, g *GrantWrite) error {
+	_, isRetry := s.Customers.Grant(ledger.GrantName{Limit: g.Limit, Key: g.Key, ID: g.ID})
+	isNew := !g.Revoke && !isRetry
+	if isNew && s.HasMajority != nil && durable.NeedsMajority(ctx) && !s.HasMajority(ctx) {
+		return errNoMajority
+	}
+	return nil
+}
+
+// withdraw revokes an unconfirmed top-up whose ID this node has generated, and returns the error
+// for its caller, whose retry will get another ID. A revoked copy cancels all others wherever they
+// meet, including one that the leader of strict limits commits later. The status is 503, which
+// invites a retry, only if the revocation cannot be lost while a peer keeps the top-up.
+func (s *Service) withdraw(ctx context.Context, t TopUp, id string) error {
+	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: id}
+	g, known := s.Customers.Grant(name)
+	if l := cmp.Or(t.Set, s.Limiter.InForce()).Find(t.Limit); !known && l != nil {
+		g = s.newGrant(l, name, t.Tokens)
+		g.At = crdt.StampAt(s.Limiter.Now())
+	}
+	g.Revoked = true
+	var w write
+	w.add(&g)
+	w.flush()
+	if err := s.Merge(w.batches[0].Data); err != nil {
+		return err
+	}
+	receipt, err := s.commit(ctx, &w)
+	if err != nil && receipt.Lacking { // a peer may have the top-up, and never hear from this node again
+		return &api.Refusal{Status: http.StatusGatewayTimeout, Detail: "this node has lost its majority during the top-up, and has revoked it, " +
+			"but other nodes may count it until they hear of that; before you retry on another node, revoke the ID " + id + " there"}
+	}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "the top-up could not be stored safely, so this node has revoked it; retry, or use another node"}
 }
 
 // checkNoAllowance judges a new top-up. It is not a part of decide, which the leader also runs for

@@ -151,7 +151,7 @@ func (s *Service) argNames(req *Request, names []string) []string {
 		names = appendKeyNames(names, limits)
 	}
 	if req.Op == Reset {
-		return appendNew(names, "only")
+		return appendNew(appendNew(names, "only"), ConfirmArg)
 	}
 	names = appendNew(names, req.Op.CostName())
 	switch req.Op {
@@ -189,6 +189,10 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		case name == "only" && req.Op == Reset:
 			if _, isKey := req.Keys.Get(name); !isKey {
 				err = req.parseOnly(a.Value)
+			}
+		case name == ConfirmArg && req.Op == Reset:
+			if _, isKey := req.Keys.Get(name); !isKey {
+				err = req.parseConfirm(a.Value)
 			}
 		case HasName(amounts, name):
 			var n int64

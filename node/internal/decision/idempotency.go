@@ -164,6 +164,12 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	if accepted, err := keyed.Accepts(op, !req.Anonymous); !accepted {
 		return err != nil, err
 	}
+	needsMajority := kind == limiter.OpReset && !req.WithoutMajority
+	if needsMajority {
+		if err := keyed.CheckMajority(op); err != nil {
+			return true, err
+		}
+	}
 	decided := op.Asks
 	events := s.keyedEvents(kind, req, asks)
 	err = keyed.Do(op)
@@ -179,6 +185,9 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 				req.Caller.Record(e)
 			}
 		}
+	}
+	if err == nil && needsMajority {
+		err = keyed.Confirm(op)
 	}
 	if err != nil {
 		return true, err

@@ -73,8 +73,9 @@ type Request struct {
 	Clamp   bool       // a size above that maximum is reduced to it, instead of being an error
 	badSize error      // Parse's error for an invalid size, if only limits in shadow mode use the size
 
-	LockoutOnly  bool // a reset only ends the lockout, and keeps the usage
-	HasHeaderKey bool // the HTTP request has the header Idempotency-Key, which a reset does not read
+	WithoutMajority bool // a quota's reset with an idempotency key succeeds without a majority
+	LockoutOnly     bool // a reset only ends the lockout, and keeps the usage
+	HasHeaderKey    bool // the HTTP request has the header Idempotency-Key, which a reset does not read
 
 	Caller *audit.Caller // who makes a credit, a refund or a reset, for the audit log; if nil, nothing is logged
 

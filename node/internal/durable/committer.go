@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,10 +19,6 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// peerTimeout is how long a peer has to confirm an entry. A peer that times out receives the rest
-// of the write through gossip.
-const peerTimeout = time.Second
-
 // diskTimeout is how long a write that a peer has confirmed waits for this node's disk.
 const diskTimeout = 3 * time.Second
 
@@ -29,6 +26,7 @@ const diskTimeout = 3 * time.Second
 type Config struct {
 	Journal *Journal       // nil if the node has no journal
 	Kinds   []replica.Kind // each needs an explicit ID, and a collection that only the Committer loads data into
+	Empty   Batch          // changes nothing in any release; see Committer.Ping
 	Refill  *refill.Clock
 	Wall    func() time.Time
 	View    func() *gossip.View
@@ -86,30 +84,16 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	if slices.ContainsFunc(batches, func(b Batch) bool { return len(b.Data) > MaxBatch }) {
 		return Receipt{}, fmt.Errorf("durable: a batch is larger than %d bytes", MaxBatch)
 	}
-	entries := entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()
-
-	var sending sync.WaitGroup
-	var confirmed atomic.Int32
-	v, a := c.cfg.View(), c.cfg.Refill.State.Load()
-	for _, m := range v.Members {
-		isHeard := v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease && !a.HasEnded(m.Node)
-		if m.Node != v.Self && (isHeard || a.HasLinkTo(m.Node)) {
-			sending.Go(func() {
-				if c.send(ctx, m, entries) {
-					confirmed.Add(1)
-				}
-			})
-		}
-	}
+	entries := c.encode(batches)
 	appended := make(chan error, 1)
 	if c.cfg.Journal != nil && len(entries) > 0 {
 		go func() { appended <- c.cfg.Journal.append(entries...) }()
 	} else {
 		appended <- nil
 	}
+	t := c.gather(func(m gossip.Member) bool { return c.send(ctx, m, entries) }, false)
 	var giveUp <-chan time.Time
-	sending.Wait()
-	if confirmed.Load() > 0 {
+	if len(t.nodes) > 1 {
 		giveUp = time.After(diskTimeout)
 	}
 	err := errHung
@@ -118,12 +102,19 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	case <-giveUp:
 	}
 
-	receipt := Receipt{Nodes: 1 + int(confirmed.Load()), Synced: c.cfg.Journal != nil && err == nil}
+	receipt := Receipt{Nodes: len(t.nodes), Synced: c.cfg.Journal != nil && err == nil, Lacking: !t.isEveryone()}
 	if err != nil && receipt.Nodes == 1 {
 		return receipt, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf(
 			"the write is in effect on this node, but a crash would lose it: no peer confirmed it, and it could not be saved in the data directory (%v); repeat the request", err)}
 	}
+	if NeedsMajority(ctx) && !t.isMajority() {
+		return receipt, t.errNoMajority()
+	}
 	return receipt, nil
+}
+
+func (c *Committer) encode(batches []Batch) [][]byte {
+	return entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()
 }
 
 // Record starts to journal batches that have been applied in memory, without sending them to peers.
@@ -133,7 +124,7 @@ func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	if !c.opened.Load() || len(batches) == 0 {
 		return func(context.Context) error { return nil }
 	}
-	return c.cfg.Journal.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...).Wait
+	return c.cfg.Journal.startWrite(c.encode(batches)...).Wait
 }
 
 // Sync waits until everything that has been written is synced. On a node that runs without a
@@ -155,25 +146,14 @@ func (c *Committer) Err() error {
 	return c.cfg.Journal.Err()
 }
 
-// send reports whether a peer has confirmed all entries.
-func (c *Committer) send(ctx context.Context, to gossip.Member, entries [][]byte) bool {
-	for _, entry := range entries {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-		err := c.cfg.Send(ctx, to, entry)
-		cancel()
-		if err != nil {
-			c.cfg.Logger.Debug("a peer did not confirm a write", "peer", to.Node, "err", err)
-			return false
-		}
-	}
-	return true
-}
-
 // Receive is the gossip.Handler for entries from peers. It loads an entry into memory before it
 // journals it, because a snapshot must contain everything that was in the journal when the snapshot
 // began.
 func (c *Committer) Receive(b []byte) ([]byte, error) {
 	e, err := decodeEntry(b)
+	if err == nil && len(e.batches) == 1 && e.batches[0].Kind == c.cfg.Empty.Kind && bytes.Equal(e.batches[0].Data, c.cfg.Empty.Data) {
+		return nil, c.Err()
+	}
 	if err == nil {
 		err = c.load(e)
 	}

@@ -15,11 +15,13 @@ const MaxBatch = 256 << 10
 
 // Receipt reports where a write was stored.
 type Receipt struct {
-	Nodes  int  // number of nodes that have confirmed the write, including this one
-	Synced bool // whether the write was synced to this node's data directory
+	Nodes   int  // number of nodes that have confirmed the write, including this one
+	Synced  bool // whether the write was synced to this node's data directory
+	Lacking bool // some member that may vote has not confirmed the write
 }
 
 // Commit makes a write durable after it has been applied in memory. Peers, and this node after a
-// restart, load its batches in order. If the node has a data directory, and neither that nor a peer
-// stored the write, the error is an *api.Refusal with status 503.
+// restart, load its batches in order. The error is an *api.Refusal with status 503 if no majority
+// of the voters has the write, unless ctx is from WithoutMajority. So it is if the node has a data
+// directory, and neither that nor a peer stored the write.
 type Commit func(ctx context.Context, batches []Batch) (Receipt, error)

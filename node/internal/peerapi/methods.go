@@ -31,5 +31,6 @@ const (
 	MethodFindings      gossip.Method = 35 // send your findings
 	MethodMemoryHistory gossip.Method = 36 // send what memory.Budget.SaveState returns
 
+	MethodAccounts   gossip.Method = 41 // send your copies of some customers' accounts
 	MethodDepartures gossip.Method = 45 // say how long former members have been away
 )

@@ -6,6 +6,9 @@ import "github.com/openclaw/edge/gossip"
 // version that has it. The constant goes once gossip.MinVersion has reached it. The versions
 // of limit settings are in crdt/settags.go.
 
+// AccountsSince is the version that introduced MethodAccounts.
+const AccountsSince = 15
+
 // DeparturesSince is the version that introduced MethodDepartures.
 const DeparturesSince = 15
 

@@ -67,7 +67,20 @@ const diskPatience = 250 * time.Millisecond
 // JournalParts writes records that are not in the log to the journal, with their buckets.
 func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
 
+// CommitParts is like JournalParts, but waits until a majority of the voters has synced them.
+func (s *Service) CommitParts(parts []reserve.Part) error {
+	_, err := s.Journal.Commit(context.Background(), s.batchesOf(nil, parts))
+	return err
+}
+
 func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
+	ctx, cancel := context.WithTimeout(context.Background(), diskPatience)
+	defer cancel()
+	wait := s.Journal.Record(s.batchesOf(asks, parts))
+	_ = wait(ctx) // the journal logs a failure
+}
+
+func (s *Service) batchesOf(asks []limiter.Ask, parts []reserve.Part) []durable.Batch {
 	buckets, records := s.records().Pack(asks, parts)
 	// Tagged records (see Reservation.Tagged) belong to another collection, so they get a batch of
 	// their own.
@@ -84,9 +97,5 @@ func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 		{Kind: account.ReservationsKind, Data: plain.Take(nil)},
 		{Kind: account.KeysKind, Data: tagged.Take(nil)},
 	}
-	batches = slices.DeleteFunc(batches, func(b durable.Batch) bool { return len(b.Data) == 0 })
-	ctx, cancel := context.WithTimeout(context.Background(), diskPatience)
-	defer cancel()
-	wait := s.Journal.Record(batches)
-	_ = wait(ctx) // the journal logs a failure
+	return slices.DeleteFunc(batches, func(b durable.Batch) bool { return len(b.Data) == 0 })
 }

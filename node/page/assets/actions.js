@@ -54,7 +54,7 @@ export function block(who) {
     consequence: "All nodes will deny this customer’s requests. The plan and the usage are kept.",
     fields: [["Reason (the customer may see it)", note], ["Duration", period]],
     request: () => account(who, { blocked: note.value.trim(), blocked_for: period.value || undefined }),
-    receipt: () => `Blocked ${who.name}.`,
+    receipt: (r) => r.kept_block ? `${who.name} already has a longer block, which stays.` : `Blocked ${who.name}.`,
   };
 }
 

@@ -257,11 +257,19 @@ type Update struct {
 	Terms       Terms      // used only if Block is not empty
 	Overrides   []Override // Account.Write sets their stamps
 	Literal     bool       // see Account.Literal
+
+	// Seen, unless it is 0, is the time up to which the writer knows the other nodes' writes. A block
+	// or an override with an expiry is then dated at that time, so that it loses to later ones.
+	Seen crdt.Stamp
+	// KeepsBlock means that Block repeats the existing block in place of a shorter one. It is dated
+	// as that would be.
+	KeepsBlock bool
 }
 
 // Write returns an Account with only the registers that u writes, for the caller to merge into a.
 // Their stamps are later than now and than every stamp in a, so the write wins against everything
-// in a, even if it repeats the current value.
+// in a, even if it repeats the current value. With Update.Seen, a stamp need only be later than
+// that and the register's own.
 func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	w, last := Account{Name: a.Name, Literal: a.Literal, IsHash: a.IsHash}, max(now, a.Changed())
 	if u.Plan != nil {
@@ -274,9 +282,15 @@ func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 		if *u.Block != "" {
 			w.Block.Terms = u.Terms
 		}
+		if u.Seen != 0 && (w.Block.Until != 0 || u.KeepsBlock) {
+			w.Block.At = nextStamp(max(u.Seen, a.Block.At), true)
+		}
 	}
 	for _, o := range u.Overrides {
 		o.At = last + 1
+		if u.Seen != 0 && o.Until != 0 {
+			o.At = max(u.Seen, a.Override(o.Limit).At) + 1
+		}
 		w.Overrides = append(w.Overrides, o)
 	}
 	slices.SortFunc(w.Overrides, func(a, b Override) int { return strings.Compare(a.Limit, b.Limit) })

@@ -107,6 +107,9 @@ func appendNumber[T ~uint64 | ~int64 | ~uint32](b []byte, tag protowire.Number, 
 	return protowire.AppendVarint(protowire.AppendTag(b, tag, protowire.VarintType), uint64(value))
 }
 
+// EmptyBatch returns a valid batch without records.
+func EmptyBatch() []byte { return []byte{format} }
+
 // Packer builds batches. The zero value is ready.
 type Packer struct{ batch, record []byte }
 

@@ -1,5 +1,5 @@
 // Package accountlog sends account writes through the log of strict limits: the top-ups and
-// revocations of strict quotas, and the writes whose caller asks for a majority. See DESIGN.md.
+// revocations of strict quotas, and other writes that the leader may have missed. See DESIGN.md.
 package accountlog
 
 import (
@@ -28,7 +28,6 @@ const retryAfter = 50 * time.Millisecond
 type Config struct {
 	Accounts *account.Service
 	Strict   *strict.Service
-	Send     func(ctx context.Context, to gossip.Member, entry []byte) error // see durable.Config
 }
 
 // Log implements account.Log. It is safe for concurrent use.
@@ -50,8 +49,20 @@ func (l *Log) Merge(b durable.Batch) error {
 	if b.Kind != account.RecordsKind {
 		return errors.New("accountlog: unknown kind of batch")
 	}
-	limits := l.Accounts.Limiter
-	return l.Accounts.Customers.Records().Load(b.Data, limits.Now(), limits.Readings())
+	return l.Accounts.Merge(b.Data)
+}
+
+// Commit implements account.Log.
+func (l *Log) Commit(ctx context.Context, batches []durable.Batch) bool {
+	for _, b := range batches {
+		if b.Kind != account.RecordsKind || len(b.Data) == 0 {
+			continue
+		}
+		if ctx.Err() != nil || !l.Strict.Commit([]durable.Batch{b}) {
+			return false
+		}
+	}
+	return true
 }
 
 var errNoLeader = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,

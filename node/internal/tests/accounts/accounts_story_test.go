@@ -60,14 +60,14 @@ func TestWritesOnBothSidesOfAPartitionAreKept(t *testing.T) {
 		harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
 		time.Sleep(5 * time.Second)
 		a.Want("PUT /-/plans/org=acme?plan=pro", `"nodes":2`)
-		c.Want("PUT /-/plans/org=acme?blocked=unpaid", `"nodes":1`)
+		c.Want("PUT /-/plans/org=acme?blocked=unpaid&confirm=none", `"nodes":1`)
 		b.OK(`PUT /-/plans/org=acme {"overrides":{"quota":7}}`)
 		a.Want("POST /v1/topup/quota/ann?tokens=50", `"again":false,"idempotent":true`, "same")
 		b.Want("POST /v1/topup/quota/ann?tokens=50", `"topped_up":50,.*"again":true`, `"same"`)
 		b.Want("POST /v1/topup/quota/ann?tokens=51", `^409 .*a top-up of 50 tokens`, "same")
-		c.Want("POST /v1/topup/quota/ann?tokens=50", `^200 `, "same")
+		c.Want("POST /v1/topup/quota/ann?tokens=50&confirm=none", `^200 `, "same")
 		a.Want("POST /v1/topup/quota/ann?tokens=100", `^200 `, "differs")
-		c.Want("POST /v1/topup/quota/ann?tokens=300", `^200 `, "differs")
+		c.Want("POST /v1/topup/quota/ann?tokens=300&confirm=none", `^200 `, "differs")
 		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(20 * time.Second)
 		for _, o := range nodes {
@@ -235,7 +235,7 @@ func TestATopUpRetriedAcrossAPartitionAndMidnightCountsOnce(t *testing.T) {
 		a.Want("POST /v1/topup/quota/ann?tokens=500", "^200", "pay1")
 		a.OK("POST /v1/take/quota/ann?cost=1500")
 		time.Sleep(40 * time.Second)
-		c.Want("POST /v1/topup/quota/ann?tokens=500", "^200", "pay1")
+		c.Want("POST /v1/topup/quota/ann?tokens=500&confirm=none", "^200", "pay1")
 		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(20 * time.Second)
 		for _, o := range nodes {
@@ -259,19 +259,18 @@ func TestATopUpByTheHashOfAnAPIKey(t *testing.T) {
 	})
 }
 
-func TestATopUpThatIsNotDurableSaysHowToRetry(t *testing.T) {
+func TestATopUpThatIsNotDurableIsSafeToRepeat(t *testing.T) {
 	harness.Story(t, 1, fixture.DailyPlans, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		journal := filepath.Join(a.Machine.Config.DataDir, "journal")
 		if err := errors.Join(os.RemoveAll(journal), os.WriteFile(journal, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, id, _ := strings.Cut(a.Want("POST /v1/topup/quota/ann?tokens=500", "^503.*Idempotency-Key: "), "Idempotency-Key: ")
-		id, _, _ = strings.Cut(id, `"`)
+		a.Want("POST /v1/topup/quota/ann?tokens=500", "^503.*revoked")
 		if err := os.Remove(journal); err != nil {
 			t.Fatal(err)
 		}
-		a.Want("POST /v1/topup/quota/ann?tokens=500", `^200.*"again":true`, id)
+		a.Want("POST /v1/topup/quota/ann?tokens=500", "^200")
 		a.WantUsage("org=ann", 0, 500)
 	})
 }
@@ -296,7 +295,7 @@ func TestErasureInPartitionAppliesSoonAfterHealing(t *testing.T) {
 			a.OK(fmt.Sprintf("POST /v1/take/quota/c%d?cost=100", i))
 			time.Sleep(200 * time.Millisecond)
 			harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
-			c.OK(fmt.Sprint("POST /-/erase/org=c", i))
+			c.OK(fmt.Sprint("POST /-/erase/org=c", i, "?confirm=none"))
 			time.Sleep(3 * time.Second)
 			harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 			time.Sleep(5 * time.Second)

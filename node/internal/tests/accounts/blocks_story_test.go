@@ -33,7 +33,7 @@ func TestABlockEndsOnAllNodes(t *testing.T) {
 			}
 		}
 		a.OK("PUT /-/plans/org=acme?blocked=forever&plan=pro", "PUT /-/plans/org=kept?blocked=x&blocked_for=1m", "PUT /-/plans/org=kept?blocked=forever")
-		a.Want(`PUT /-/plans/org=acme {"blocked":"abuse","blocked_until":"2000-01-01T01:02:00+01:00"}`, `"nodes":3,"blocked_until":"2000-01-01T00:02:00Z"`)
+		a.Want(`PUT /-/plans/org=acme?replace=true {"blocked":"abuse","blocked_until":"2000-01-01T01:02:00+01:00"}`, `"nodes":3,"blocked_until":"2000-01-01T00:02:00Z"`)
 		b.Want(`PUT /-/plans/ip=10.1.0.0%2F16 {"blocked":"abuse","blocked_for":"115s"}`, `"blocked_until":"2000-01-01T00:02:00`)
 		c.Want("POST /-/plans org,blocked,blocked_for\nsheet,abuse,115s", `"customers":1`)
 		backup := harness.NewOperator(a.Machine).Do("GET /-/backup", "")

@@ -121,7 +121,7 @@ func TestAnOverrideEndsInABackup(t *testing.T) {
 func TestChangesOfAnOverrideThatExpires(t *testing.T) {
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		set := func(org, body string) { a.OK("PUT /-/plans/org=" + org + ` {"overrides":` + body + "}") }
+		set := func(org, body string) { a.OK("PUT /-/plans/org=" + org + `?replace=true {"overrides":` + body + "}") }
 		set("replaced", `{"daily":500}`)
 		for _, org := range []string{"replaced", "renewed", "kept", "other", "planned", "removed"} {
 			set(org, `{"daily":`+trial+"}")

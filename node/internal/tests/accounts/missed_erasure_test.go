@@ -152,7 +152,7 @@ func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
 			harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(8 * time.Second)
 			nodes[0].OK("POST /-/erase/" + key + "=" + secret)
-			nodes[writer].OK("PUT /-/plans/" + key + "=" + secret + ` {"overrides":{"quota":300}}`)
+			nodes[writer].OK("PUT /-/plans/" + key + "=" + secret + `?confirm=none {"overrides":{"quota":300}}`)
 			harness.Partition(net, false, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(15 * time.Second)
 			nodes[0].Reload(3, plain) // without hashing in the config, responses show the customer's name as it is stored
@@ -171,7 +171,7 @@ func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
 		topUp := func(want string, orgs ...string) {
 			for _, org := range orgs {
-				nodes[2].Want("POST /v1/topup/quota/"+org+"?tokens=500", want, "welcome")
+				nodes[2].Want("POST /v1/topup/quota/"+org+"?tokens=500&confirm=none", want, "welcome")
 			}
 		}
 		topUp("^200", "ann", "bob", "cat")
@@ -231,9 +231,9 @@ func TestAStaleGrantDoesNotCancelATopUpAfterAnErasure(t *testing.T) {
 		harness.Partition(net, true, away.Machine, a.Machine, nodes[1].Machine)
 		time.Sleep(15 * time.Second)
 		a.OK("POST /-/erase/org=ann", "POST /-/erase/org=bob")
-		away.Want("POST /v1/topup/quota/ann?tokens=600", "^200", "welcome")
-		away.Want("POST /v1/topup/quota/cat?tokens=600", `"revoked":true`, "welcome")
-		away.Want("POST /v1/topup/quota/bob?tokens=70", "^503", "welcome")
+		away.Want("POST /v1/topup/quota/ann?tokens=600&confirm=none", "^200", "welcome")
+		away.Want("POST /v1/topup/quota/cat?tokens=600&confirm=none", `"revoked":true`, "welcome")
+		away.Want("POST /v1/topup/quota/bob?tokens=70&confirm=none", "^503", "welcome")
 		a.Want("POST /v1/topup/quota/cat?tokens=70", "^409", "welcome")
 		harness.Partition(net, false, away.Machine, a.Machine, nodes[1].Machine)
 		time.Sleep(15 * time.Second)

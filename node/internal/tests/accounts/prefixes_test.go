@@ -125,7 +125,7 @@ func TestABlockKeepsItsAddressesWhenClientsGrow(t *testing.T) {
 			}
 		}
 
-		s.Want("PUT "+entry(s.small)+"?blocked=brief&blocked_for=1m", `"customer":"net=`+s.small)
+		s.Want("PUT "+entry(s.small)+"?blocked=brief&blocked_for=1m&replace=true", `"customer":"net=`+s.small)
 		s.edit(smallClients)
 		s.edit(largeClients)
 		s.want(s.inside, `^403 .*"net=`+s.small+` is blocked"`)

@@ -112,18 +112,11 @@ func TestATopUpWithoutALeaderChangesNothing(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			o.Want("DELETE /v1/topup/credits/ann?id=first", "^503 .*nothing was changed")
 			o.Want("GET /v1/buckets/credits/ann", `"tokens":10,`)
-			o.Want("POST /v1/topup/plain/ann?tokens=100", `^200 .*"nodes":1`)
+			o.Want("POST /v1/topup/plain/ann?tokens=100&confirm=none", `^200 .*"nodes":1`)
 			c.isolate(o, false)
 			c.wantEverywhere("credits/ann", `"tokens":10,`)
 		})
 	}
-}
-
-func TestATopUpInDoubtNamesItsGeneratedID(t *testing.T) {
-	withCluster(t, quotas, func(c *cluster) {
-		c.isolate(c.third, true)
-		c.third.Want("POST /v1/topup/credits/ann?tokens=100", `^503 .*may or may not .* Idempotency-Key: \w{26}`)
-	})
 }
 
 func TestATopUpIsRelayedAroundABrokenLink(t *testing.T) {
@@ -145,24 +138,6 @@ func TestARestoreCommitsItsTopUps(t *testing.T) {
 		c.third.Do("POST /-/restore?merge=true", backup)
 		c.leader.OK("POST /v1/take/credits/ann?cost=10")
 	})
-}
-
-func TestConfirmNeedsAMajority(t *testing.T) {
-	writes := []string{
-		"PUT /-/plans/org=ann?plan=pro&confirm=majority", "DELETE /-/plans/org=bob?confirm=majority", "POST /-/erase/org=eve?confirm=majority",
-		"POST /-/plans?confirm=majority org,plan\nkim,pro\n", "POST /v1/topup/plain/ann?confirm=majority&tokens=5",
-		"DELETE /v1/topup/plain/ann?confirm=majority&id=pay",
-	}
-	for _, yaml := range []string{quotas, strings.ReplaceAll(quotas, ", strict: true", "")} {
-		withCluster(t, yaml, func(c *cluster) {
-			c.isolate(c.third, true)
-			for _, write := range slices.Concat(writes, writes) { // a repeat changes nothing, and still needs its confirmation
-				c.third.Want(write, "^503 .*in effect on this node", "pay")
-				c.next.Want(write, `^200 .*"nodes":2`, "pay")
-			}
-			c.third.OK("PUT /-/plans/org=ann?plan=pro")
-		})
-	}
 }
 
 func TestConfirmIsMajorityOrTheNameOfAnAmount(t *testing.T) {

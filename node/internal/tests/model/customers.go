@@ -33,6 +33,8 @@ type Change struct {
 	Overrides  map[string]Size // by limit
 
 	OverridesFor time.Duration // how long the overrides last; 0 means until they are removed
+
+	Replace bool // a temporary value replaces one that lasts longer
 }
 
 // NoOverride removes an override in a Change.
@@ -41,16 +43,28 @@ var NoOverride = Size{Capacity: Inherited}
 // Account returns a customer's account, which is empty if nothing is set.
 func (m *Model) Account(c Customer) Account { return m.accounts[c.String()] }
 
-// Change applies a change. It reports false, and applies nothing, if any part of the change is invalid.
-func (m *Model) Change(c Customer, change Change) bool {
-	a := m.Account(c)
-	if change.Plan != nil {
-		if _, exists := m.Config.Plans[*change.Plan]; !exists && *change.Plan != "" {
+// IsValid reports whether the plan and the limits of a change exist, and suit the customer.
+func (m *Model) IsValid(c Customer, change Change) bool {
+	if change.Plan != nil && *change.Plan != "" {
+		if _, exists := m.Config.Plans[*change.Plan]; !exists {
 			return false
 		}
+	}
+	for name, size := range change.Overrides {
+		if l := m.Config.Limit(name); size != NoOverride && (l.Sized || !slices.Contains(l.Key, c.Name)) {
+			return false
+		}
+	}
+	return true
+}
+
+// Change applies a change that is valid, and does not shorten an override.
+func (m *Model) Change(c Customer, change Change) {
+	a := m.Account(c)
+	if change.Plan != nil {
 		a.Plan = *change.Plan
 	}
-	if change.Blocked != nil {
+	if change.Blocked != nil && !m.KeepsBlock(c, change) {
 		a.Blocked, a.BlockEnds = *change.Blocked, time.Time{}
 		if change.BlockedFor > 0 {
 			a.BlockEnds = m.Now.Add(change.BlockedFor)
@@ -60,18 +74,13 @@ func (m *Model) Change(c Customer, change Change) bool {
 	maps.Copy(overrides, a.Overrides)
 	a.OverrideEnds = m.overrideEndsAfter(a, change)
 	for name, size := range change.Overrides {
-		switch l := m.Config.Limit(name); {
-		case size == NoOverride:
+		overrides[name] = size
+		if size == NoOverride {
 			delete(overrides, name)
-		case l.Sized, !slices.Contains(l.Key, c.Name):
-			return false
-		default:
-			overrides[name] = size
 		}
 	}
 	a.Overrides = overrides
 	m.resize(func() { m.accounts[c.String()] = a })
-	return true
 }
 
 // Clear removes a customer's plan, block and overrides.

@@ -20,6 +20,43 @@ func (m *Model) overrideEndsAfter(a Account, change Change) map[string]time.Time
 	return ends
 }
 
+// outlasts reports whether a value that ends at a time, or never, lasts longer than a new one.
+func (m *Model) outlasts(end time.Time, lasts time.Duration) bool {
+	return lasts > 0 && (end.IsZero() || end.After(m.Now.Add(lasts+time.Second)))
+}
+
+// KeepsBlock reports whether a change leaves the customer's block, because that lasts longer.
+func (m *Model) KeepsBlock(c Customer, change Change) bool {
+	a := m.Account(c)
+	return !change.Replace && a.Blocked && m.outlasts(a.BlockEnds, change.BlockedFor)
+}
+
+// ShortensOverride reports whether a change is rejected, because an override lasts longer.
+func (m *Model) ShortensOverride(c Customer, change Change) bool {
+	a := m.Account(c)
+	for name, size := range change.Overrides {
+		_, exists := a.Overrides[name]
+		if exists && size != NoOverride && m.outlasts(a.OverrideEnds[name], change.OverridesFor) {
+			return !change.Replace
+		}
+	}
+	return false
+}
+
+// EndsTooClose reports whether the nodes' clocks decide if a change is shorter than what it replaces.
+func (m *Model) EndsTooClose(c Customer, change Change) bool {
+	isClose := func(end time.Time, lasts time.Duration) bool {
+		return end.Sub(m.Now.Add(lasts+time.Second)).Abs() < time.Second
+	}
+	a := m.Account(c)
+	for name := range change.Overrides {
+		if isClose(a.OverrideEnds[name], change.OverridesFor) {
+			return true
+		}
+	}
+	return isClose(a.BlockEnds, change.BlockedFor)
+}
+
 // nextOverrideEnd returns the earliest expiry of any override, or the zero time.
 func (m *Model) nextOverrideEnd() (next time.Time) {
 	for _, a := range m.accounts {

@@ -43,6 +43,7 @@ func (w *world) newChange(g *generator, c model.Customer) (change model.Change) 
 			change.Overrides, change.OverridesFor = w.newOverrides(g, c), pick(g, 0, 0, 15*time.Second, 30*time.Minute)
 		}
 	}
+	change.Replace = change.Plan != nil // some of the changes, without another random number
 	return change
 }
 
@@ -117,16 +118,26 @@ func changeJSON(change model.Change) string {
 	return string(text)
 }
 
-// change sends a change, and applies it to the model. It reports false if the change is invalid.
+// change sends a change, and applies it to the model. It reports false if the change is rejected.
 func (w *world) change(c model.Customer, change model.Change) (got api.Customer, ok bool) {
-	rec := w.send("PUT", customerPath("plans", c), changeJSON(change))
-	if ok = w.model.Change(c, change); ok {
-		w.decodeOK(rec, &got)
-		w.afterWrite(got.Nodes)
-	} else {
+	change.Replace = change.Replace || w.model.EndsTooClose(c, change)
+	rec := w.send("PUT", customerPath("plans", c)+when(change.Replace, "?replace=true"), changeJSON(change))
+	switch {
+	case !w.model.IsValid(c, change):
 		w.expectStatus(rec, http.StatusBadRequest)
+		return got, false
+	case w.model.ShortensOverride(c, change):
+		w.expectStatus(rec, http.StatusConflict)
+		w.sleep(0)
+		return got, false
 	}
-	return got, ok
+	w.decodeOK(rec, &got)
+	if got.KeptBlock != w.model.KeepsBlock(c, change) {
+		w.failf("kept_block is %t", got.KeptBlock)
+	}
+	w.model.Change(c, change)
+	w.afterWrite(got.Nodes)
+	return got, true
 }
 
 func changeAccount(w *world, g *generator) {

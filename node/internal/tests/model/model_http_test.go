@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -39,8 +40,14 @@ func (w *world) send(method, path, body string) *httptest.ResponseRecorder {
 
 func (w *world) serveAsOperator(r *http.Request) *httptest.ResponseRecorder {
 	r.Header.Set("Authorization", w.node().bearer)
+	if w.node() == w.cluster.isolated && r.Method != "GET" && accountPaths.MatchString(r.URL.Path) {
+		r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&confirm=none", "&")
+	}
 	return w.serve(r)
 }
+
+// accountPaths matches the writes that need a majority by default.
+var accountPaths = regexp.MustCompile("^/(-/plans|-/erase|v1/topup)/")
 
 func (w *world) expectStatus(rec *httptest.ResponseRecorder, status int) {
 	if rec.Code != status {

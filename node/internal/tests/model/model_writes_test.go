@@ -112,7 +112,9 @@ func (w *world) changeInPartition(g *generator, c model.Customer) {
 		w.erase(c)
 		w.model.MayMissErasure()
 	} else {
-		w.change(c, w.newChange(g, c))
+		change := w.newChange(g, c)
+		change.Replace = true // neither side can compare it with the other's writes
+		w.change(c, change)
 	}
 	w.sleep(200 * time.Millisecond) // longer than a tick of the clock, so that the next write has a later timestamp
 }

@@ -69,7 +69,7 @@ func TestCommittedWriteSurvivesCrash(t *testing.T) {
 func TestPeersJournalCommittedWrite(t *testing.T) {
 	harness.WithoutSnapshots(t, 3, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
 		harness.Partition(ms[0].Net, true, ms[2], ms[0], ms[1])
-		wantCommit(ms[0], takeAndPack(ms[0]), durable.Receipt{Nodes: 2, Synced: true})
+		wantCommit(ms[0], takeAndPack(ms[0]), durable.Receipt{Nodes: 2, Synced: true, Lacking: true})
 		harness.Kill(ms...)
 		if err := os.RemoveAll(filepath.Join(ms[0].Config.DataDir, journalDir)); err != nil {
 			t.Fatal(err)
@@ -110,7 +110,7 @@ func TestCommitFailsOnlyIfNeitherDiskNorPeerTakesIt(t *testing.T) {
 		wantCommit(m, batches, durable.Receipt{Nodes: 2})
 		harness.Partition(m.Net, true, m, ms[1])
 		var refusal *api.Refusal
-		if _, err := harness.PartsOf(m.Node).Commit(t.Context(), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
+		if _, err := harness.PartsOf(m.Node).Commit(durable.WithoutMajority(t.Context()), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
 			t.Errorf("got %v, want 503", err)
 		}
 	})
