@@ -1,6 +1,9 @@
 package node
 
 import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
@@ -30,6 +33,9 @@ func (n *Node) newCommitter() *durable.Committer {
 		View:  n.gossip.View,
 		Empty: durable.Batch{Kind: account.RecordsKind, Data: ledger.EmptyBatch()},
 		Send:  n.sendEntry,
+		Replay: func(b durable.Batch, at time.Time, clock crdt.Readings) (bool, error) {
+			return n.storage.Replay(b, at, clock) // the storage is created later
+		},
 	})
 }
 

@@ -37,7 +37,7 @@ func newCounts(n *Node) *prometheus.Registry {
 			Name: "openclaw_journal_healthy",
 			Help: "1 if this node can write its journal and its term, 0 if the disk is full, failing or hung. Absent without a journal.",
 		}, func() float64 {
-			if n.journal.Err() != nil || n.strict.DiskFailure() != nil {
+			if n.journal.Err() != nil || n.storage.HasUsageGap() || n.strict.DiskFailure() != nil {
 				return 0
 			}
 			return 1

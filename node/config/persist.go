@@ -12,7 +12,7 @@ import (
 
 // Persist says where snapshots go.
 type Persist struct {
-	SnapshotEvery  time.Duration // between rounds; what a crash of the whole cluster loses; less: more writes
+	SnapshotEvery  time.Duration // between rounds; what the loss of all disks loses; less: more writes
 	ReconcileEvery time.Duration // between looks at what the stores hold of others, and of each other's
 
 	Backend     string // BackendLocal, BackendCloudflare or BackendNone

@@ -133,7 +133,7 @@ type gossipSchema struct {
 }
 
 type persistSchema struct {
-	SnapshotEvery  at[time.Duration] `yaml:"snapshot_every" default:"10s" range:"1s..1h" doc:"Interval between snapshots. If all nodes crash, usage since the last snapshot is lost."`
+	SnapshotEvery  at[time.Duration] `yaml:"snapshot_every" default:"10s" range:"1s..1h" doc:"Interval between snapshots. If all nodes lose their disks, changes since the last snapshot are lost."`
 	ReconcileEvery at[time.Duration] `yaml:"reconcile_every" default:"5m" range:"1s..24h" doc:"Interval at which stored data left by other nodes and earlier runs is merged."`
 	KV             *kvSchema         `yaml:"kv" doc:"The primary snapshot store. The settings other than 'backend' are allowed only with 'backend: cloudflare'."`
 	Redis          *redisSchema      `yaml:"redis" doc:"Redis as the fallback store when the primary store fails, or as the primary store with 'backend: none'."`

@@ -2,6 +2,7 @@ package rating
 
 import (
 	"context"
+	"math"
 
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/internal/delta"
@@ -16,6 +17,7 @@ func init() {
 // delta needs to hide no older copy.
 type deltas struct {
 	r     *Ratings
+	track delta.Track
 	sizes delta.Sizes
 }
 
@@ -24,12 +26,12 @@ func (d *deltas) Next() (size int, whole uint64) {
 	defer d.r.pages.Unlock()
 	whole, d.r.cleared = d.r.cleared, 0
 	d.r.changed.Or(whole)
-	return d.sizes.Of(d.r.marks.Next()), whole
+	return d.sizes.Of(d.r.marks.Next(delta.Snapshots)), whole
 }
 
 func (d *deltas) Save(ctx context.Context, requests []delta.Request, maxBytes int, emit func(request int, batch []byte) error) error {
 	d.r.pages.Lock()
-	places := d.r.marks.Items()
+	places := d.r.marks.Items(d.track)
 	d.r.pages.Unlock()
 	for k, request := range requests {
 		var packer ratings.Packer
@@ -66,3 +68,21 @@ func (d *deltas) Save(ctx context.Context, requests []delta.Request, maxBytes in
 func (d *deltas) NewReader() delta.Reader {
 	return func(_ delta.Value, load func() error) ([]byte, error) { return nil, load() }
 }
+
+// recent packs the changed pages for the journal.
+type recent struct{ all deltas }
+
+func (d *deltas) Recent() delta.Recent { return &recent{deltas{r: d.r, track: delta.Journal}} }
+
+func (c *recent) Next() bool {
+	c.all.r.pages.Lock()
+	defer c.all.r.pages.Unlock()
+	return c.all.r.marks.Next(delta.Journal) > 0
+}
+
+func (c *recent) Save(maxBytes int, emit func(batch []byte, records [][]byte) error) error {
+	everything := []delta.Request{{Segments: math.MaxUint64}}
+	return c.all.Save(context.Background(), everything, maxBytes, func(_ int, batch []byte) error { return emit(batch, nil) })
+}
+
+func (*recent) Replay(load func() error) error { return load() }

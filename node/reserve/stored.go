@@ -93,13 +93,15 @@ type storedCopy struct {
 	isRepeated   bool // it is saved only if its bucket is
 }
 
-func (s *storedRecords) Next(family int, include func(limit, key string)) int {
+func (s *storedRecords) Next(t delta.Track, family int, include func(limit, key string)) int {
 	r := s.r
 	r.mu.Lock()
-	oldest := r.local() - int64(s.lag)
-	maps.DeleteFunc(r.unsaved.replaced, func(_ uint32, changed int64) bool { return changed < oldest })
-	count := r.unsaved.marks[family].Next()
-	changed := r.unsaved.marks[family].Items()
+	if t == delta.Snapshots {
+		oldest := r.local() - int64(s.lag)
+		maps.DeleteFunc(r.unsaved.replaced, func(_ uint32, changed int64) bool { return changed < oldest })
+	}
+	count := r.unsaved.marks[family].Next(t)
+	changed := r.unsaved.marks[family].Items(t)
 	r.mu.Unlock()
 	r.visitPlaces(changed, func(at uint32) {
 		rec := r.at(at)
@@ -122,10 +124,10 @@ func (r *Reservations) visitPlaces(places []uint32, visit func(at uint32)) {
 	}
 }
 
-func (s *storedRecords) Copy(family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
-	c := &recordCopies{cut: BeginCut(s.r, 0), of: map[bucketName][]storedCopy{}}
+func (s *storedRecords) Copy(t delta.Track, family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
+	c := &recordCopies{track: t, cut: BeginCut(s.r, 0), of: map[bucketName][]storedCopy{}}
 	isWanted := func(g store.Segment) bool { return g.Family() == family && in(g) }
-	places, repeated := s.places(family, isDelta)
+	places, repeated := s.places(t, family, isDelta)
 	c.add(places, isWanted, false)
 	c.add(repeated, isWanted, true)
 	return c
@@ -133,11 +135,14 @@ func (s *storedRecords) Copy(family int, in func(store.Segment) bool, isDelta bo
 
 // places returns the places of the records that a delta needs and of those that it may repeat, or
 // all places.
-func (s *storedRecords) places(family int, isDelta bool) (places, repeated []uint32) {
+func (s *storedRecords) places(t delta.Track, family int, isDelta bool) (places, repeated []uint32) {
 	s.r.mu.Lock()
 	count := len(s.r.places)
 	if isDelta {
-		places, repeated = s.r.unsaved.marks[family].Items(), slices.Collect(maps.Keys(s.r.unsaved.replaced))
+		places = s.r.unsaved.marks[family].Items(t)
+	}
+	if isDelta && t == delta.Snapshots {
+		repeated = slices.Collect(maps.Keys(s.r.unsaved.replaced))
 	}
 	s.r.mu.Unlock()
 	if isDelta {
@@ -161,8 +166,9 @@ func cloneOf(rec *reservation) *reservations.Reservation {
 
 // recordCopies implements store.RecordCopies.
 type recordCopies struct {
-	cut *Cut // only tracks the changes since the copies were made
-	of  map[bucketName][]storedCopy
+	track delta.Track
+	cut   *Cut // only tracks the changes since the copies were made
+	of    map[bucketName][]storedCopy
 }
 
 // add copies the records at some places, if they are in a wanted segment.
@@ -191,10 +197,12 @@ func (c *recordCopies) Of(limit, key string, b *crdt.Bucket) (records []*reserva
 
 func (c *recordCopies) End() map[store.Segment][]*reservations.Reservation {
 	c.cut.End()
-	r := c.cut.r
-	r.mu.Lock()
-	r.unsaved.copiedAt = r.Wall().Unix()
-	r.mu.Unlock()
+	if c.track == delta.Snapshots {
+		r := c.cut.r
+		r.mu.Lock()
+		r.unsaved.copiedAt = r.Wall().Unix()
+		r.mu.Unlock()
+	}
 	rest := map[store.Segment][]*reservations.Reservation{}
 	for _, copies := range c.of {
 		for _, one := range copies {
@@ -228,6 +236,14 @@ func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, i
 	default:
 		s.join(c)
 	}
+}
+
+func (s *storedRecords) Replay(batch []byte, made time.Time, clock crdt.Readings) error {
+	buckets := private.Of(s.r.Takes).Store()
+	return reservations.Each(batch, func(rec *reservations.Reservation) {
+		g := buckets.SegmentOf(rec.Limit, (&reservation{Reservation: *rec}).bucketKey())
+		s.Load(rec, store.Origin{Segment: g, Made: made, Ran: time.Duration(clock[crdt.Open])}, true)
+	})
 }
 
 // isForgotten reports whether a record's retention has ended, and this node does not have it.

@@ -78,26 +78,14 @@ func (m *Manager) finishPass(ctx context.Context, begin time.Time) error {
 }
 
 func (m *Manager) finishStores(ctx context.Context, roles []role) error {
-	jobs := slices.DeleteFunc(m.plan(time.Now(), true), func(j *job) bool {
-		wanted := false
-		for r := range j.wanted {
-			j.wanted[r] = j.wanted[r] && slices.Contains(roles, role(r))
-			wanted = wanted || j.wanted[r]
-		}
-		return !wanted
-	})
+	jobs := m.planFor(roles...)
 	if len(jobs) == 0 {
 		return nil
 	}
 	m.updateStats(func(s *persist.Stats) {
 		s.Finishing = persist.Finishing{Store: m.targets[roles[0]].store.Name(), Of: len(jobs)}
 	})
-	for _, group := range m.groups(jobs) {
-		if err := m.write(ctx, group, false); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m.writeJobs(ctx, jobs, false)
 }
 
 // countFinished adds the jobs that are done to the progress of Finish.

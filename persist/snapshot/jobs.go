@@ -84,6 +84,16 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 	return jobs
 }
 
+// planFor is plan for only some of the stores, which are tried even if they have failed.
+func (m *Manager) planFor(stores ...role) []*job {
+	return slices.DeleteFunc(m.plan(time.Now(), true), func(j *job) bool {
+		for r := range roles {
+			j.wanted[r] = j.wanted[r] && slices.Contains(stores, r)
+		}
+		return j.wanted == [roles]bool{}
+	})
+}
+
 // groups divides jobs into groups that are packed together. The deltas share the first group with
 // the segments that have none. What goes to the primary store is kept together, because each group
 // costs a call.

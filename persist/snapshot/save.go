@@ -86,6 +86,29 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 	return m.save(urgentFrom(ctx, time.Now()), true)
 }
 
+// SnapshotToDisk is like Snapshot, but leaves the other stores alone if there is a Config.Disk. That
+// gets bases, because starting a delta would leave a gap in the chain of the primary store. Failures
+// of the disk are only logged.
+func (m *Manager) SnapshotToDisk(ctx context.Context) error {
+	if m.targets[disk] == nil {
+		return m.Snapshot(ctx)
+	}
+	if err := m.acquire(ctx); err != nil {
+		return fmt.Errorf("persist: snapshot: %w", err)
+	}
+	defer m.release()
+	begin := time.Now()
+	saved := m.checkpoint()
+	m.readChanges()
+	_, unsure := m.checkStores(ctx, []role{disk}, begin, true)
+	if err := m.writeJobs(urgentFrom(ctx, begin), m.planFor(disk), true); err != nil {
+		return err
+	}
+	saved(unsure)
+	m.trimLocal(ctx)
+	return nil
+}
+
 // save writes to each store the segments that it lacks or has lost. The parameter asked is true if
 // a caller is waiting for the snapshot.
 func (m *Manager) save(ctx context.Context, asked bool) error {

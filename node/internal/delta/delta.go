@@ -22,6 +22,8 @@ type Collection interface {
 	Save(ctx context.Context, requests []Request, maxBytes int, emit func(request int, batch []byte) error) error
 	// NewReader returns a Reader for the values of one writer.
 	NewReader() Reader
+	// Recent returns the view for the journal. Call it once.
+	Recent() Recent
 }
 
 // Reader calls load, which passes one stored value to the collection's Load method. Meanwhile, the
@@ -42,25 +44,53 @@ type Request struct {
 	Note     []byte // for the Reader; a collection whose format has no room for it leaves it out
 }
 
+// Recent is the part of a replica.Collection that packs its changes for the journal. It may be used
+// while a snapshot is being saved, by one goroutine at a time.
+type Recent interface {
+	// Next selects the changes since the previous call, and reports whether there are any.
+	Next() bool
+	// Save packs those and the later ones, for the collection's Load method. With each batch, emit
+	// gets the batches of the reservations that have to be stored atomically with it. A batch is
+	// valid only during the call, and may be empty.
+	Save(maxBytes int, emit func(batch []byte, records [][]byte) error) error
+	// Replay calls load, which passes one batch from the journal to the collection's Load method.
+	// All calls precede the first one of Next.
+	Replay(load func() error) error
+}
+
+// Track is one of the writers that follow the changes of a table, each at its own pace.
+type Track int
+
+// The writers that follow a table.
+const (
+	Snapshots Track = iota
+	Journal
+	tracks
+)
+
 // Marks records which items of a table have changed. The zero value is ready. The table's lock
 // guards it.
 type Marks struct {
-	present []uint32   // the items of the present delta
-	later   bitset.Set // those that have changed since it was started
+	present [tracks][]uint32   // the items of the present delta
+	later   [tracks]bitset.Set // those that have changed since it was started
 }
 
 // Add records a change.
-func (m *Marks) Add(item uint32) { m.later.Add(item) }
+func (m *Marks) Add(item uint32) {
+	for t := range tracks {
+		m.later[t].Add(item)
+	}
+}
 
 // Next starts a delta, and returns the number of its items.
-func (m *Marks) Next() int {
-	m.present = m.later.Drain(nil, 0)
-	return len(m.present)
+func (m *Marks) Next(t Track) int {
+	m.present[t] = m.later[t].Drain(nil, 0)
+	return len(m.present[t])
 }
 
 // Items returns the items of the present delta and those that have changed since, in ascending order.
-func (m *Marks) Items() []uint32 {
-	items := m.later.Append(slices.Clone(m.present), 0)
+func (m *Marks) Items(t Track) []uint32 {
+	items := m.later[t].Append(slices.Clone(m.present[t]), 0)
 	slices.Sort(items)
 	return slices.Compact(items)
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
@@ -21,6 +22,10 @@ import (
 
 // diskTimeout is how long a write that a peer has confirmed waits for this node's disk.
 const diskTimeout = 3 * time.Second
+
+var errTooLarge = fmt.Errorf("durable: a batch is larger than %d bytes", MaxBatch)
+
+func (b Batch) isTooLarge() bool { return len(b.Data) > MaxBatch }
 
 // Config is what a Committer needs.
 type Config struct {
@@ -33,6 +38,9 @@ type Config struct {
 	Send    func(ctx context.Context, to gossip.Member, entry []byte) error // delivers an entry to the member's Receive
 	Logger  *slog.Logger
 	Dropped *dropped.Recorder
+
+	// Replay, if not nil, is offered each batch that Open finds. Those that it does not load go to Kinds.
+	Replay func(b Batch, at time.Time, clock crdt.Readings) (isLoaded bool, err error)
 }
 
 // Committer journals writes and sends them to peers. It is safe for concurrent use.
@@ -53,7 +61,7 @@ func (c *Committer) Open() {
 		e, err := decodeEntry(b)
 		if err == nil {
 			c.cfg.Refill.Inherit(e.clock, e.at)
-			err = c.load(e)
+			err = c.replay(e)
 		}
 		if err != nil {
 			c.cfg.Logger.Error("skipped an unusable journal entry", "err", err)
@@ -74,6 +82,17 @@ func (c *Committer) Open() {
 	}
 }
 
+func (c *Committer) replay(e entry) (err error) {
+	if c.cfg.Replay != nil {
+		e.batches = slices.DeleteFunc(e.batches, func(b Batch) bool {
+			isLoaded, failed := c.cfg.Replay(b, e.at, e.clock)
+			err = errors.Join(err, failed)
+			return isLoaded
+		})
+	}
+	return errors.Join(err, c.load(e))
+}
+
 // Intact reports whether Open has loaded everything that this node had synced before it last stopped.
 func (c *Committer) Intact() bool { return c.intact.Load() }
 
@@ -81,8 +100,8 @@ func (c *Committer) Intact() bool { return c.intact.Load() }
 // type [Commit].
 func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error) {
 	batches = slices.DeleteFunc(slices.Clone(batches), func(b Batch) bool { return len(b.Data) == 0 })
-	if slices.ContainsFunc(batches, func(b Batch) bool { return len(b.Data) > MaxBatch }) {
-		return Receipt{}, fmt.Errorf("durable: a batch is larger than %d bytes", MaxBatch)
+	if slices.ContainsFunc(batches, Batch.isTooLarge) {
+		return Receipt{}, errTooLarge
 	}
 	entries := c.encode(batches)
 	appended := make(chan error, 1)
@@ -125,6 +144,26 @@ func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 		return func(context.Context) error { return nil }
 	}
 	return c.cfg.Journal.startWrite(c.encode(batches)...).Wait
+}
+
+// RecordUsage is like Record, but waits for the write, and needs a journal. free is the free space
+// of the disk, in bytes. Usage leaves half of that to snapshots, and half of the journal's limit to
+// administrative writes.
+func (c *Committer) RecordUsage(ctx context.Context, batches []Batch, free int64) error {
+	if slices.ContainsFunc(batches, Batch.isTooLarge) {
+		return errTooLarge
+	}
+	size := c.cfg.Journal.size()
+	for _, b := range batches {
+		size += int64(len(b.Data))
+	}
+	switch {
+	case size > free:
+		return errNoSpace
+	case size > c.cfg.Journal.limit/2:
+		return errFull
+	}
+	return c.Record(batches)(ctx)
 }
 
 // Sync waits until everything that has been written is synced. On a node that runs without a

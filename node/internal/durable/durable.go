@@ -1,5 +1,5 @@
 // Package durable makes administrative writes and copies of strict state survive a crash before
-// they are acknowledged.
+// they are acknowledged. Its journal also holds the usage since the last snapshot.
 package durable
 
 import "context"

@@ -26,9 +26,10 @@ const (
 const retiredMark = "mark"
 
 var (
-	errClosed = errors.New("the journal is not open")
-	errFull   = errors.New("the journal is full, because no snapshot could be saved in the data directory")
-	errHung   = errors.New("the disk does not respond")
+	errClosed  = errors.New("the journal is not open")
+	errFull    = errors.New("the journal is full, because no snapshot could be saved in the data directory")
+	errNoSpace = errors.New("the disk is almost full")
+	errHung    = errors.New("the disk does not respond")
 )
 
 // Journal keeps entries in numbered files of a directory, until a snapshot contains them. Other
@@ -165,14 +166,21 @@ func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (
 	return intact, nil
 }
 
-// flush appends records to the current file. If records is empty, it only probes whether writing works.
-func (j *Journal) flush(records []byte) error {
+// size returns the bytes in all files.
+func (j *Journal) size() (bytes int64) {
 	j.files.Lock()
 	defer j.files.Unlock()
-	size := int64(len(records))
 	for _, n := range j.sizes {
-		size += n
+		bytes += n
 	}
+	return bytes
+}
+
+// flush appends records to the current file. If records is empty, it only probes whether writing works.
+func (j *Journal) flush(records []byte) error {
+	size := j.size() + int64(len(records))
+	j.files.Lock()
+	defer j.files.Unlock()
 	if len(records) == 0 {
 		size += probeSize
 	}

@@ -20,7 +20,7 @@ var _ snapshot.DeltaState = (*state)(nil)
 // family is a collection that has deltas.
 type family struct {
 	delta.Collection
-	segments int
+	kind replica.Kind
 }
 
 // familiesOf returns the collections that have deltas, by their first segment.
@@ -28,9 +28,9 @@ func familiesOf(kinds []replica.Kind) map[int]family {
 	families, first := map[int]family{}, 0
 	for _, kind := range kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			families[first] = family{store.Deltas(private.CollectionOf(buckets)), kind.Segments}
+			families[first] = family{store.Deltas(private.CollectionOf(buckets)), kind}
 		} else if pages, ok := kind.Collection.(*rating.Pages); ok {
-			families[first] = family{private.DeltasOf(pages), kind.Segments}
+			families[first] = family{private.DeltasOf(pages), kind}
 		}
 		first += kind.Segments
 	}
@@ -40,7 +40,7 @@ func familiesOf(kinds []replica.Kind) map[int]family {
 func (s *state) Families() map[int]int {
 	sizes := map[int]int{}
 	for first, f := range s.families {
-		sizes[first] = f.segments
+		sizes[first] = f.kind.Segments
 	}
 	return sizes
 }

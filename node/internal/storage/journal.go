@@ -5,6 +5,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 )
 
@@ -16,16 +18,37 @@ func (s *Service) HasJournal() bool {
 	return s.Enabled() && s.cfg.Journal != nil && s.cfg.Settings.DataDir != ""
 }
 
-// boundJournal takes a snapshot whenever the journal or the log is large, until ctx ends.
+// Replay implements durable.Config.Replay.
+func (s *Service) Replay(b durable.Batch, at time.Time, clock crdt.Readings) (isLoaded bool, err error) {
+	if IsRecorded(b.Kind) {
+		return true, s.state.records.Replay(b.Data, at, clock)
+	}
+	for _, source := range s.state.usage.sources {
+		if source.kind.ID == b.Kind {
+			return true, source.Replay(func() error { return source.kind.Load(b.Data, at, clock) })
+		}
+	}
+	return false, nil
+}
+
+// HasUsageGap reports whether usage is not being journaled, because a write has failed.
+func (s *Service) HasUsageGap() bool { return s.Enabled() && s.state.usage.isStopped.Load() }
+
+// boundJournal takes a snapshot whenever the journal or the log is large, or the journal lacks
+// usage, until ctx ends. The size of the journal depends on the traffic, so it causes no write to a
+// shared store.
 func (s *Service) boundJournal(ctx context.Context) {
 	for s.cfg.Journal != nil {
+		save := s.snapshots.SnapshotToDisk
 		select {
 		case <-s.cfg.Journal.Large():
+		case <-s.state.usage.needsSnapshot:
 		case <-s.cfg.LogStore.Large():
+			save = s.snapshots.Snapshot
 		case <-ctx.Done():
 			return
 		}
-		_ = s.snapshots.Snapshot(ctx) // Snapshot logs the stores that fail
+		_ = save(ctx) // it logs the stores that fail
 		select {
 		case <-time.After(earlySnapshotPause):
 		case <-ctx.Done():
@@ -43,7 +66,8 @@ func (s *state) checkpoint() (saved func()) {
 	}
 	s.service.marking.Do(s.service.markIncomplete)
 	isComplete := cfg.HasData()
-	truncateLog, truncateJournal := cfg.LogStore.Checkpoint(), cfg.Journal.Checkpoint()
+	cfg.Accounts.FinishErasures() // so that the rest of the journal gets no erased name
+	truncateLog, truncateJournal := cfg.LogStore.Checkpoint(), s.usage.checkpoint()
 	return func() {
 		values, ok := s.service.snapshots.LocalValues(cfg.Writer)
 		if !ok {

@@ -26,6 +26,7 @@ func (s *Service) restore(ctx context.Context) {
 	defer context.AfterFunc(s.awaitsShared, cancel)()
 	_, _ = s.snapshots.Load(ctx, shared, func() bool { return !s.cfg.HasData() }) // it logs what it could not read, and the Manager's Run retries that
 	s.state.records.EndRestore()
+	s.state.usage.skipLoaded(ctx)
 	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
 		s.loadLog()
 	}

@@ -21,6 +21,7 @@ type state struct {
 	service  *Service
 	families map[int]family // by their first segment
 	records  private.Records
+	usage    *usageWriter
 
 	specs       []snapshot.SegmentSpec              // those of Segments, and then the retired ones
 	loadRetired map[string]func(batch []byte) error // by the name of the segment
@@ -47,6 +48,7 @@ func newState(s *Service) *state {
 		Segments: replica.NewSegments(s.cfg.Data), service: s, families: familiesOf(s.cfg.Data.Kinds), records: records,
 		loadRetired: map[string]func([]byte) error{},
 	}
+	g.usage = newUsageWriter(s, g.families)
 	g.specs = slices.Clone(g.Specs())
 	g.addRetired()
 	return g

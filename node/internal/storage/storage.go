@@ -9,6 +9,7 @@
 //	kinds.go     the kinds of data that snapshots and backups treat specially
 //	writers.go   which other processes may still write to a store, and unknown ones
 //	journal.go   truncating the journal and the Raft log after a snapshot, and checking them after a restore
+//	usage.go     journaling the usage between snapshots
 //	handover.go  how a non-voter avoids its final snapshot
 //	final.go     waiting for the final snapshot
 //	aside.go     copies of unusable stored values
@@ -160,12 +161,14 @@ func (s *Service) Run(ctx context.Context) error {
 	if !s.Enabled() {
 		return nil
 	}
+	journaled := inBackground(func() { s.state.usage.run(ctx) })
 	s.restore(ctx)
 	select {
 	case <-s.begun:
 	case <-ctx.Done():
 		if !s.cfg.Limiter.CaughtUp() {
-			return nil // the stored data is unchanged, and there is nothing to add to it
+			awaitDisk(journaled)
+			return nil // the stored data is unchanged, and the journal has what this run has added
 		}
 	}
 	final, giveUp := context.WithCancel(context.WithoutCancel(ctx))
@@ -176,6 +179,7 @@ func (s *Service) Run(ctx context.Context) error {
 		early.Go(func() { s.boundJournal(ctx) })
 		s.snapshots.Run(ctx)
 		early.Wait()
+		awaitDisk(journaled)
 		if errors.Is(context.Cause(ctx), gossip.ErrForgotten) { // a node that was removed from the cluster must not save its state
 			done <- nil
 		} else {

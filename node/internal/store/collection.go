@@ -119,7 +119,7 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 			here.MarkSent(c.sender.drainedAt)
 			here.dirty = clean
 			segments.add(here.entry)
-			c.store.mark(here)
+			c.store.markDirty(here)
 			ids = append(ids, id)
 		}
 		c.store.markUnsaved(segments)

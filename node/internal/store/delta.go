@@ -47,12 +47,24 @@ type changes struct {
 	tombstones []bucketID // of the present delta
 	evicted    []bucketID // since that was started
 	isInUse    bool       // a delta has been started; a table that is never saved needs no tombstones
+
+	gone        []bucketID // the tombstones for the journal
+	isJournaled bool       // isInUse for the journal
 }
 
 func (s *Store) changesOf(b row) *changes { return &s.changes[b.shard.number][familyOf(b.entry)] }
 
-// mark puts a bucket into the next delta.
+// mark puts a bucket into the next delta, and into the journal.
 func (s *Store) mark(b row) { s.changesOf(b).Add(b.pos) }
+
+// markDirty is mark for a bucket in shard.dirty, which can stay there for several deltas. It marks
+// each change once.
+func (s *Store) markDirty(b row) {
+	if !b.is(marked) {
+		b.flags |= marked
+		s.mark(b)
+	}
+}
 
 // markBucket is mark for the present bucket of a key, if it has one.
 func (s *Store) markBucket(name, key string) {
@@ -103,19 +115,19 @@ func (d deltas) visitShard(i int, visit func(*shard, *changes)) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, pos := range sh.dirty {
-		d.store.mark(sh.row(pos))
+		d.store.markDirty(sh.row(pos))
 	}
 	visit(sh, &d.store.changes[i][d.family])
 }
 
 func (d deltas) Next() (size int, whole uint64) {
 	if d.reservations != nil {
-		size = typicalRecord * d.reservations.Next(int(d.family), d.store.markBucket)
+		size = typicalRecord * d.reservations.Next(delta.Snapshots, int(d.family), d.store.markBucket)
 	}
 	d.eachShard(func(_ *shard, c *changes) {
 		c.isInUse = true
 		c.tombstones, c.evicted = c.evicted, nil
-		size += d.sizes.Of(c.Next()) + tombstoneBytes*len(c.tombstones)
+		size += d.sizes.Of(c.Next(delta.Snapshots)) + tombstoneBytes*len(c.tombstones)
 	})
 	whole = d.store.whole[d.family].Swap(0)
 	d.store.unsaved[d.family].Or(whole)
@@ -158,7 +170,7 @@ func tombstoneOf(ids ...bucketID) record {
 func (d deltas) walkMarked(visit func(row), goOn func() bool) {
 	for i := range d.store.shards {
 		var positions []uint32
-		d.visitShard(i, func(_ *shard, c *changes) { positions = c.Items() })
+		d.visitShard(i, func(_ *shard, c *changes) { positions = c.Items(d.track) })
 		for some := range slices.Chunk(positions, stride) {
 			d.store.shards[i].visit(some, visit)
 			if !goOn() {

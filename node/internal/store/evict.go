@@ -121,6 +121,7 @@ func (s *Store) mayEvict(b row, l *Limit, r crdt.Instant, most crdt.Milli) bool 
 // evictEarly evicts a bucket that has not expired.
 func (s *Store) evictEarly(b row, l *Limit) {
 	s.bury(b, l.Name)
+	s.journalEviction(b, l)
 	s.evict(b, l.First, l.Counts)
 	b.shard.count(l, EvictedMemory)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -61,15 +62,15 @@ func (s *Store) ResaveRecord(g Segment) {
 func (s *Store) RewriteRecords(g Segment) { s.resaveSegments(g.bit()) }
 
 // Records is the table of reservations, as snapshots use it. Only the goroutine that saves and
-// restores them calls it.
+// restores them calls it, except for Next and Copy with delta.Journal.
 type Records interface {
 	// Next starts a delta of a family, and returns how many of its records have changed since the
 	// previous call. It passes their buckets to include, without which a reader could get a
 	// settlement before the estimate that it refunds.
-	Next(family int, include func(limit, key string)) int
+	Next(t delta.Track, family int, include func(limit, key string)) int
 	// Copy copies the records of some segments of a family. With isDelta, it takes only those that
 	// have changed since the last but one call of Next.
-	Copy(family int, in func(Segment) bool, isDelta bool) RecordCopies
+	Copy(t delta.Track, family int, in func(Segment) bool, isDelta bool) RecordCopies
 	// NoteValue is called for each value with items of a segment, before Load.
 	NoteValue(from Origin)
 	// Load merges a stored record. isNews reports whether the bucket that precedes it in its value

@@ -19,18 +19,21 @@ const (
 	packAtOnce  = 16       // how many segments one walk over the table packs; each needs memory for a batch
 
 	// workAtOnce is how long Save works before it sleeps for twice as long. On a machine with few
-	// processors, requests wait while it works. An urgent snapshot and the one at shutdown do not
-	// sleep.
+	// processors, requests wait while it works. An urgent snapshot, the one at shutdown and the
+	// journal do not sleep.
 	workAtOnce = 150 * time.Microsecond
 )
 
 // saver has the state of Save and Load, which run on another goroutine than gossip.
 type saver struct {
+	track  delta.Track
 	copies []rowCopy // made under a shard's lock, and encoded outside it
 	sizes  delta.Sizes
 	loader crdt.Unpacker
 	chain  *chainReader // set while Load reads a value of a chain
 	pieces []byte       // see loadPiece
+
+	replayed replayedRows // set while Load reads a batch from the journal
 }
 
 type rowCopy struct {
@@ -67,6 +70,7 @@ type packing struct {
 	emit     func(set int, batch []byte) error
 	buf      []byte
 	err      error
+	beside   []*reservations.Reservation // for the journal, the records that go with the open batch
 
 	records, bytes int // so far
 }
@@ -90,7 +94,7 @@ func (c *Collection) newPacking(sets []uint64, maxBytes int, emit func(set int, 
 func (p *packing) flush(k int) {
 	b := &p.batches[k]
 	p.buf = b.Take(p.buf[:0])
-	if len(p.buf) > 0 && p.err == nil {
+	if len(p.buf)+len(p.beside) > 0 && p.err == nil {
 		p.bytes += len(p.buf)
 		p.err = p.emit(k, p.buf)
 	}
@@ -126,12 +130,12 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 		}
 	}
 	if p.reservations != nil {
-		p.attached = p.reservations.Copy(int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
+		p.attached = p.reservations.Copy(p.track, int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
 	}
 	began := time.Now()
 	p.copyStrides(walk, visit, func() bool {
 		p.addCopies()
-		if worked := time.Since(began); worked > workAtOnce && !p.store.cfg.Refill.Stopping() && !snapshot.IsUrgent(ctx) {
+		if worked := time.Since(began); worked > workAtOnce && !p.isUrgent(ctx) {
 			time.Sleep(2 * worked)
 			began = time.Now()
 		}
@@ -150,6 +154,10 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 	return p.err
 }
 
+func (p *packing) isUrgent(ctx context.Context) bool {
+	return p.track == delta.Journal || p.store.cfg.Refill.Stopping() || snapshot.IsUrgent(ctx)
+}
+
 func (p *packing) addCopies() {
 	for i := range p.copies {
 		one := &p.copies[i]
@@ -161,6 +169,10 @@ func (p *packing) addCopies() {
 // addWithRecords adds a bucket, which may be nil, and its records to the batches of their segment.
 // They share one value, unless the records alone would fill half of it.
 func (p *packing) addWithRecords(segment int, bucket *record, records []*reservations.Reservation) {
+	if p.track == delta.Journal {
+		p.addBeside(bucket, records)
+		return
+	}
 	var batches [][]byte
 	room := 0
 	if len(records) > 0 {
@@ -256,6 +268,10 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	var noted uint64 // the segments that c.reservations knows to be in this batch
 	err := eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
+		if c.replayed != nil {
+			c.replay(in, made, clock)
+			return
+		}
 		if in.Limit == recordsName {
 			invalid = cmp.Or(invalid, c.loadPiece(in.Key, made, clock, isNews))
 			return

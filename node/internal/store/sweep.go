@@ -89,6 +89,7 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		return false
 	case hasExpired:
 		w.bury(b, l.Name)
+		w.journalEviction(b, l)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
 	case isCrowded && w.isQuiet(b, r) && w.mayDrop(l, &b.Bucket, r, 0):

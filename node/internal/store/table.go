@@ -79,6 +79,7 @@ const (
 	setAside   entryFlags = 1 << iota // the bucket is set aside, and has a note in shard.notes
 	buried                            // it has a tombstone, and no snapshot has copied it since
 	holdsPlace                        // it stays until its window ends, even if unused; see holdPlace
+	marked                            // Store.markDirty has seen its last touch
 )
 
 func (e *entry) is(flag entryFlags) bool { return e.flags&flag != 0 }
@@ -118,6 +119,7 @@ func (b row) touch(what dirty) {
 		b.shard.dirty = append(b.shard.dirty, b.pos)
 	}
 	b.dirty = max(b.dirty, what)
+	b.flags &^= marked
 }
 
 // hash is seeded, so that an attacker cannot choose keys of one shard. It does not depend on the

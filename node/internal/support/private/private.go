@@ -37,6 +37,9 @@ var (
 // Records is the reservations that snapshots store with their buckets.
 type Records interface {
 	store.Records
+	// Replay merges a batch of records from the journal, before the stores are read. Those may show
+	// that a record is obsolete, as they do for one from a snapshot.
+	Replay(batch []byte, made time.Time, clock crdt.Readings) error
 	// EndRestore must be called once, after the stores have been read at startup.
 	EndRestore()
 }

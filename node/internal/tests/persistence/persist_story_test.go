@@ -49,23 +49,6 @@ func TestACleanRestartKeepsLevelsSlotsAndTime(t *testing.T) {
 	})
 }
 
-// kill -9 loses only the takes since the last snapshot.
-func TestACrashLosesAtMostOneInterval(t *testing.T) {
-	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
-		m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
-		m.Start()
-		m.MustTake("hourly", "alice", 500)
-		time.Sleep(m.Config.Persist.SnapshotEvery * 5 / 4)
-		m.MustTake("hourly", "alice", 100)
-		m.MustTake("hourly", "bob", 100)
-		harness.Kill(m)
-		m.Start()
-		m.ExpectLevel("stored", "hourly", "alice", 500, 1)
-		m.ExpectLevel("since the last round", "hourly", "bob", 1000, 0)
-		m.Stop()
-	})
-}
-
 // A config file that was changed while a lone node was down applies at once, even if its version is
 // older. Usage is preserved, and the downtime is refilled at the former rate.
 func TestAChangedFileForgetsNoTakes(t *testing.T) {
