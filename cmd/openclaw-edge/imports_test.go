@@ -50,7 +50,7 @@ var layers = map[string][]string{
 	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},
-	"node/internal/membership":           {"gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
+	"node/internal/membership":           {"crdt", "node/internal/support/delay", "gossip", "persist/snapshot", "node/api", "node/config", "node/limiter", "node/refill", "node/internal/account/ledger", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 
 	"node/internal/diagnostics/rejections": {},
 	"node/internal/diagnostics/handshake":  {},
