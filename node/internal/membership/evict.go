@@ -40,7 +40,7 @@ func (s *Service) forgetSilent(now time.Time, v *gossip.View) {
 		if m.NonVoter && s.silent[m.Writer] >= nonVoterLeases*s.Settings.Lease && s.Gossip.Forget(m.Node) == nil {
 			s.Log.Info("removed an unreachable non-voting member", "member", m.Node)
 		}
-		if !m.NonVoter {
+		if !m.NonVoter && !s.Settings.NoVote { // a non-voter ignores gossip.voters, so it would evict voters
 			s.evictIfDue(m)
 		}
 	}

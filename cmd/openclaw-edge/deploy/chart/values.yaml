@@ -16,7 +16,7 @@ config:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
     # voters: 3   # the number of pods in all regions; required with join, and otherwise replicas by default
     keys: ["${GOSSIP_KEY}"]
-    forget_after: 1h # remove members that have been unreachable for this long
+    forget_after: 1h # remove members that have lost their vote and have been unreachable for this long. A voter stays, however long a partition lasts
   api:
     token_env: OPENCLAW_API_TOKEN
     # require_token: true   # the default of a new installation. Required with `helm template`, and to upgrade pods that serve callers without the token

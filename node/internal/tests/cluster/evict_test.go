@@ -58,6 +58,33 @@ func wantMembers(o *harness.Operator, want int) {
 	}
 }
 
+// The settings are those of the Helm chart, with a second release whose pods never vote.
+func TestAPartitionEvictsNoVoter(t *testing.T) {
+	seeds.SkipSlow(t)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		machines := harness.StartCluster(t, net, 4, func(c *config.Config) {
+			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, evictingYAML))
+			c.Join = []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"}
+			c.ForgetAfter = 10 * time.Second
+			c.Voters = 3
+			c.NoVote = c.Node == "edge-3"
+		})
+		defer harness.StopAll(machines...)
+		var nodes []*harness.Operator
+		for _, m := range machines {
+			nodes = append(nodes, harness.NewOperator(m))
+		}
+		time.Sleep(20 * time.Second)
+		split(net, true, nodes[:1], nodes[1:])
+		nodes[0].OK("POST /v1/take/quota/ann?cost=300")
+		time.Sleep(time.Minute)
+		wantMembers(nodes[1], 4)
+		split(net, false, nodes[:1], nodes[1:])
+		time.Sleep(30 * time.Second)
+		nodes[1].WantUsage("org=ann", 300, 0)
+	})
+}
+
 func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 	tier.Full(t)
 	seeds.SkipSlow(t)
