@@ -15,7 +15,7 @@ import (
 type initCmd struct {
 	Dir         string   `arg:"" help:"Directory to create or update."`
 	Node        []string `arg:"" optional:"" help:"Nodes to add, each as REGION=HOST. HOST is the DNS name or IP address at which other nodes and applications reach the machine."`
-	Cluster     string   `placeholder:"NAME" help:"Name of the cluster (default: the directory's name)."`
+	Cluster     string   `placeholder:"NAME" help:"Name of the cluster (default: the directory's name with a random suffix)."`
 	KVAccount   string   `name:"kv-account" placeholder:"ID" help:"Save snapshots to Cloudflare KV in this account, with the token in the variable CF_API_TOKEN."`
 	KVNamespace string   `name:"kv-namespace" placeholder:"ID" help:"KV namespace for --kv-account."`
 	RedisURL    string   `name:"redis-url" placeholder:"URL" help:"Save snapshots to this Redis, with the password in the variable REDIS_PASSWORD. With KV, it is the fallback."`

@@ -92,7 +92,8 @@ type checkCmd struct {
 func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
 The check fails whenever the start would, so give it the node's flags and environment variables, and the files that the config
-refers to. Variables may be in the file "environment" beside the config. It binds no port, resolves no name, and opens no path of a flag.`
+refers to. Variables may be in the file "environment" beside the config. It binds no port and resolves no name. Of the paths
+in flags, it reads only the data directory, which must not belong to another cluster.`
 }
 
 func (*checkCmd) Examples() string {
@@ -209,8 +210,12 @@ func (r *checkReport) check(args []string, file, against string) error {
 	}
 	c, warnings, err := f.config()
 	if lasting := f.lastingDataDir(); lasting != nil {
-		_, notFound := lasting.Find()
+		var notFound error
+		c.DataDir, notFound = lasting.Find()
 		err = errors.Join(err, notFound)
+	}
+	if err == nil { // otherwise the cluster's name may be unknown
+		err = c.CheckDataDir()
 	}
 	for _, w := range misspelledVariables(os.Environ(), file) {
 		r.warn(os.Stderr, "warning: "+w)

@@ -35,6 +35,7 @@ const oneLimit = "limits: [{name: api, capacity: 10, refill_rate: 1}]\n"
 func TestAConfigNeedsNoSecrets(t *testing.T) {
 	user, err := loadConfig(saveConfig(t, oneLimit+`
 gossip: {keys: ["${UNSET_KEY}"], keys_file: missing.key, encryption: require, lease: 7s}
+cluster: production
 persist:
   kv: {backend: cloudflare, account_id: a, namespace_id: n, token_env: UNSET_TOKEN}
   redis: {url: "redis://:${UNSET_PASSWORD}@redis.example"}
@@ -105,6 +106,7 @@ version: 7
 limits: [{name: daily, key: {claim: sub}, when: {claim: sub}, capacity: 1, window: day, warn_at: 50%%}]
 plans: {pro: {daily: 5}}
 gossip: {join: ["%[1]s"], voters: 3}
+cluster: production
 persist:
   snapshot_every: 1s
   kv: {backend: cloudflare, account_id: a, namespace_id: n, token_env: TEST_SECRET, base_url: "http://%[1]s"}

@@ -134,7 +134,7 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 
 // A file that holds keys is nobody else's to read.
 func TestKeysThatEverybodyCanReadAreWarnedOf(t *testing.T) {
-	const keys, password = "gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==]}\n", "persist: {redis: {url: \"redis://:secret@127.0.0.1\"}}\n"
+	const keys, password = "gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==]}\n", "persist: {redis: {url: \"redis://:secret@127.0.0.1\"}}\ncluster: a\n"
 	t.Setenv("REDIS_PASSWORD", "secret")
 	for _, c := range []struct {
 		text string
@@ -142,8 +142,8 @@ func TestKeysThatEverybodyCanReadAreWarnedOf(t *testing.T) {
 		want string
 	}{
 		{keys, 0o600, ""}, {keys, 0o640, ""}, {"", 0o666, ""},
-		{"persist: {redis: {url: \"redis://:${REDIS_PASSWORD}@127.0.0.1\"}}\n", 0o644, ""},
-		{"persist: {redis: {url: \"redis://user@127.0.0.1:6379\"}}\n", 0o644, ""},
+		{"persist: {redis: {url: \"redis://:${REDIS_PASSWORD}@127.0.0.1\"}}\ncluster: a\n", 0o644, ""},
+		{"persist: {redis: {url: \"redis://user@127.0.0.1:6379\"}}\ncluster: a\n", 0o644, ""},
 		{keys, 0o644, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can read the file; run chmod o= "},
 		{keys, 0o646, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can change the file; run chmod o= "},
 		{password, 0o644, ":2:24: warning: persist.redis.url: contains a secret, and every user on this host can read the file; run chmod o= "},

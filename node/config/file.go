@@ -187,6 +187,7 @@ func (r *reader) parse(text []byte) (Config, []string, error) {
 	r.api(&f, &c)
 	r.gossip(&f, &c)
 	r.persist(&f, &c)
+	r.requireClusterName(&f, &c)
 	r.tls(&f, &c)
 	if f.Ratings != nil {
 		r.refer(f.Ratings.Limit, f.Ratings.position, "ratings.limit", namesOf(c.Limits))

@@ -171,6 +171,7 @@ func TestWritingADocumentedDefaultChangesNothing(t *testing.T) {
 keys: {NAME: {ip: true}}
 limits: [{name: a, capacity: 9, window: month, key: NAME}]
 gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==], round: {}}
+cluster: openclaw
 persist: {kv: {}, redis: {url: "redis://redis.example"}}
 api: {}
 jwt: {secret_env: EDGE_WEBHOOK_SECRET}

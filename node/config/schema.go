@@ -13,7 +13,7 @@ import (
 
 type fileSchema struct {
 	Version at[uint64] `yaml:"version" range:"1..281474976710655" apply:"cluster" doc:"Revision of the limits. The cluster applies the highest version, so increase it with every change. Required with 'gossip.join'."`
-	Cluster at[string] `yaml:"cluster" default:"openclaw" apply:"restart" doc:"Name of the cluster: 1 to 64 letters, digits, '.', '_' or '-'. Nodes with different cluster names never join each other. Renaming a cluster sets all its stored data aside."`
+	Cluster at[string] `yaml:"cluster" default:"openclaw" apply:"restart" doc:"Name of the cluster: 1 to 64 letters, digits, '.', '_' or '-'. Nodes with different cluster names never join each other. Required with KV or Redis, where clusters of the same name merge their data. A node does not start on a data directory of another name."`
 	Node    at[string] `yaml:"node" unset:"the host name" apply:"restart" doc:"Name of this node, in the same format as 'cluster'. It must be unique in the cluster and stable across restarts. '--node' overrides it."`
 	Region  at[string] `yaml:"region" default:"default" apply:"restart" doc:"Region of this node, in the same format as 'cluster'. Nodes in the same region gossip more often. '--region' overrides it."`
 

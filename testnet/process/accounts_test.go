@@ -21,6 +21,7 @@ import (
 )
 
 const accountsConfig = `version: 1
+cluster: billing
 keys: {org: {header: X-Org}}
 limits: [{name: quota, key: org, capacity: 100, window: 3650d}]
 plans: {pro: {quota: 5000}}

@@ -38,6 +38,7 @@ func newSite(t *testing.T) *site {
 	config := fmt.Sprintf(`version: 1
 limits: [{name: g, capacity: %d, refill_rate: 1/h}]
 gossip: {lease: 1s}
+cluster: site
 persist:
   snapshot_every: 1s
   reconcile_every: 3s

@@ -39,7 +39,7 @@ func awaitText(n *process.Node, path, text string) {
 func TestAStartingNodeWaitsForOneThatIsTooOld(t *testing.T) {
 	eachTooOld(t, func(t *testing.T, binary, message string) {
 		store := redis.Start(t, redis.Options{})
-		config := refusalConfig + "persist: {kv: {backend: none}, redis: {url: '" + store.URL() + "'}}\n"
+		config := refusalConfig + "cluster: openclaw\npersist: {kv: {backend: none}, redis: {url: '" + store.URL() + "'}}\n"
 		old := process.Start(t, process.Options{Node: "old", Binary: binary, Config: config})
 		next := process.Start(t, process.Options{Node: "next", Binary: binary, Config: config, Join: []string{old.Gossip}})
 		expect(t, next, "POST /v1/take/credits/ann?cost=10", http.StatusOK)

@@ -26,7 +26,7 @@ type sharedStores struct {
 	t      *testing.T
 	redis  *redis.Server
 	kv     *kv.Server // nil: none
-	config string     // the section persist
+	config string     // the cluster's name, and the section persist
 }
 
 func startStores(t *testing.T, withKV bool) *sharedStores {
@@ -38,7 +38,7 @@ func startStores(t *testing.T, withKV bool) *sharedStores {
 		t.Cleanup(func() { s.kv.Close(); server.CloseClientConnections(); server.Close() })
 		backend = fmt.Sprintf("backend: cloudflare, account_id: account, namespace_id: namespace, token_env: KV_TOKEN, base_url: %q", server.URL+kv.BasePath)
 	}
-	s.config = fmt.Sprintf("persist: {snapshot_every: 10s, kv: {%s}, redis: {url: %q}}\n", backend, s.redis.URL())
+	s.config = fmt.Sprintf("cluster: openclaw\npersist: {snapshot_every: 10s, kv: {%s}, redis: {url: %q}}\n", backend, s.redis.URL())
 	return s
 }
 

@@ -12,7 +12,7 @@ const configFile = "edge.yaml"
 
 const configHead = `# The same on every node. A node's name, addresses and secrets are in the file "environment".
 compatibility_level: 2
-cluster: %q      # renaming a cluster sets all its data aside
+cluster: %q      # keep it: all stored data belongs to this name
 version: 1                 # increase with every change of the limits
 
 `

@@ -21,7 +21,7 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	case c.LimitsVersion < old.LimitsVersion:
 		harm = fmt.Sprintf("version %d is older than the cluster's version %d", c.LimitsVersion, old.LimitsVersion)
 	case c.Cluster != old.Cluster:
-		harm = fmt.Sprintf("renaming cluster %s sets all its data aside", old.Cluster)
+		harm = fmt.Sprintf("after renaming cluster %s, its nodes would not start with their data", old.Cluster)
 	case keysFile(text) != keysFile(g.Config):
 		harm = "another gossip.keys_file can split the cluster; rotate the key in the existing file"
 	case c.Voters != old.Voters && c.Voters != len(g.Nodes):

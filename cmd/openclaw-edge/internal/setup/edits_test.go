@@ -58,7 +58,7 @@ func TestHarmfulEditsDoNotSpread(t *testing.T) {
 	good := tree(t)["a/edge.yaml"]
 	for _, c := range []struct{ old, next, want string }{
 		{"version: 2", "version: 1", "older"},
-		{`"prod"`, "other", "renaming"},
+		{`"prod-`, `"other-`, "renaming"},
 		{"gossip.key", "other.key", "keys_file"},
 		{"voters: 3", "voters: 1", "gossip.voters"},
 		{"voters: 3", "voters: 5", "gossip.voters"},
@@ -69,7 +69,7 @@ func TestHarmfulEditsDoNotSpread(t *testing.T) {
 		put(t, "a/edge.yaml", good)
 	}
 	for _, host := range []string{"a", "b", "c"} {
-		edit(t, host+"/edge.yaml", `"prod"`, "other")
+		edit(t, host+"/edge.yaml", `"prod-`, `"other-`)
 	}
 	warns(t, "renaming")
 	warns(t)

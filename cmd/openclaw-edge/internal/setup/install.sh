@@ -89,7 +89,7 @@ check_origin() {
 
 check_files() {
 	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
-	openclaw-edge check edge.yaml >/dev/null || refuse "this machine's openclaw-edge rejects the files."
+	openclaw-edge check edge.yaml --data-dir /var/lib/openclaw-edge >/dev/null || refuse "this machine's openclaw-edge rejects the files."
 }
 
 # New keys must not cost this node a peer, unless more peers accept them than the old ones. If no

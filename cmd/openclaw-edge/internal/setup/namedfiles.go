@@ -99,7 +99,7 @@ func (g *generator) checkNamed(name, setting string) (err error) {
 	case setting == ".jwt.jwks_file":
 		_, err = g.parseWith(name, "jwt: {any_audience: true, jwks_file: %s}")
 	case setting == ".persist.redis.password_file":
-		_, err = g.parseWith(name, `persist: {redis: {url: "redis://redis.example", password_file: %s}}`)
+		_, err = g.parseWith(name, "cluster: any\n"+`persist: {redis: {url: "redis://redis.example", password_file: %s}}`)
 	case strings.HasSuffix(setting, "ca"), strings.HasSuffix(setting, ".cert"):
 		_, err = config.Authorities(g.dir.path(name), []byte(g.dir.readPEM(name)))
 	case decodePEM(g.dir.readPEM(name)) == nil && strings.HasSuffix(setting, ".key"):

@@ -20,7 +20,7 @@ const (
 
 // Settings are chosen in the first run. In later runs, each must be zero or the same.
 type Settings struct {
-	Cluster     string `json:"cluster"` // default: the directory's name
+	Cluster     string `json:"cluster"` // default: see defaults
 	MetricsPort int    `json:"metrics_port"`
 	NoTLS       bool   `json:"no_tls"`
 	KVAccount   string `json:"kv_account"`
@@ -28,7 +28,13 @@ type Settings struct {
 	RedisURL    string `json:"redis_url"` // without a password
 }
 
-func defaults(cluster string) Settings {
+// maxNamePrefix leaves room for the random suffix in a cluster's name.
+const maxNamePrefix = 55
+
+// defaults returns the settings of a new cluster in a directory of this name. The cluster's name gets
+// a random suffix, because two clusters of the same name would merge their data in a shared store.
+func defaults(dir string) Settings {
+	cluster := fmt.Sprintf("%.*s-%.4x", maxNamePrefix, dir, random())
 	return Settings{Cluster: cluster, MetricsPort: config.Default().MetricsPort}
 }
 
@@ -85,7 +91,7 @@ func (s Settings) persist() (string, error) {
 		}
 		text += fmt.Sprintf("  redis:\n    url: %q\n", address)
 	}
-	if _, _, err := config.Parse(configFile, []byte(exampleLimits+text)); err != nil {
+	if _, _, err := config.Parse(configFile, []byte(fmt.Sprintf(configHead, s.Cluster)+exampleLimits+text)); err != nil {
 		return "", fmt.Errorf("a node would reject these stores: %w", err)
 	}
 	return text, nil

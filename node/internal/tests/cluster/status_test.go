@@ -50,7 +50,7 @@ func TestAPendingRestartNamesSettingsButNoValues(t *testing.T) {
 	c := fixture.FileConfig(t, statusYAML)
 	n := harness.StartNode(t, c)
 	for _, step := range []struct{ added, says, gauge string }{
-		{"fast_path: false\npersist: {redis: {url: 'redis://:secret@127.0.0.1'}}\n", `restarts: fast_path, persist.redis.url"`, "1"},
+		{"fast_path: false\ncluster: openclaw\npersist: {redis: {url: 'redis://:secret@127.0.0.1'}}\n", `restarts: fast_path, persist.redis.url"`, "1"},
 		{"log_denials: true\n", "0 findings", "0"},
 	} {
 		fixture.WriteFile(t, c.File, statusYAML+step.added)
