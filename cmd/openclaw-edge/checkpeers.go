@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/keyprobe"
@@ -36,7 +35,7 @@ func (r *checkReport) checkPeers(file string) error {
 	r.Peers = map[string]keyprobe.Result{}
 	for i, address := range c.Join {
 		r.Peers[address] = results[i]
-		r.print(os.Stdout, fmt.Sprintf(peerLines[results[i]], address))
+		r.print(stdout, fmt.Sprintf(peerLines[results[i]], address))
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"reflect"
 
 	"github.com/openclaw/edge/node/config"
@@ -17,5 +16,5 @@ func (r *checkReport) warnOfOutdatedVersion(c *config.Config, against string) {
 	if isForOneNode || c.LimitsVersion > old.LimitsVersion || reflect.DeepEqual(c.Limits, old.Limits) {
 		return
 	}
-	r.warn(os.Stdout, fmt.Sprintf("%s: warning: the limits have changed, so a cluster needs a higher version; set version: %d", c.File, old.LimitsVersion+1))
+	r.warn(stdout, fmt.Sprintf("%s: warning: the limits have changed, so a cluster needs a higher version; set version: %d", c.File, old.LimitsVersion+1))
 }

@@ -29,7 +29,7 @@ func (c *convertCmd) run() error {
 		fmt.Fprintln(os.Stderr, w)
 	}
 	if err == nil {
-		_, err = os.Stdout.Write(text)
+		_, err = stdout.Write(text)
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func (c *initCmd) run(program *cli.Command, args []string) error {
 		Names: c.CertName, NewCA: c.NewCA, Renew: c.Renew, RetireCA: c.RetireCA,
 		CheckFlags: checkFlags,
 	}, time.Now())
-	fmt.Print(report.Text)
+	fmt.Fprint(stdout, report.Text)
 	for _, w := range report.Warnings {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}

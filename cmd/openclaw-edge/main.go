@@ -127,11 +127,12 @@ func main() {
 	case word == "exporter":
 		os.Exit(exporter.Main(args[1:]))
 	case word == ctl.CompleteCommand:
-		ctl.Complete(context.Background(), os.Stdout, overview(), args[1:])
+		ctl.Complete(context.Background(), stdout, overview(), args[1:])
+		os.Exit(stdout.ExitCode(0, os.Stderr))
 	case name == "openclawctl" || ctl.Knows(word):
 		os.Exit(ctl.Main(args))
 	default:
-		os.Exit(start(args))
+		os.Exit(stdout.ExitCode(start(args), os.Stderr))
 	}
 }
 
@@ -169,7 +170,7 @@ func start(args []string) int {
 		} else if _, isInit := command.Struct.(*initCmd); isInit { // it rejects most inherited flags, so list its own first
 			program.Flags, command.Flags = command.Flags, program.Flags
 		}
-		command.PrintHelp(os.Stdout)
+		command.PrintHelp(stdout)
 		return 0
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-edge: error:", err)
@@ -187,7 +188,7 @@ func start(args []string) int {
 	case *convertCmd:
 		err = c.run()
 	case *schemaCmd:
-		_, err = os.Stdout.Write(config.JSONSchema())
+		_, err = stdout.Write(config.JSONSchema())
 	case *webhookTestCmd:
 		err = testWebhook(cmp.Or(c.File, program.Struct.(*flags).Config))
 	case *versionCmd:
@@ -240,7 +241,7 @@ func (r *checkReport) check(args []string, file, against string) error {
 		}
 		warnings := append(config.DataWarnings(old, c.Limits), impact.Warnings(old, c.Limits)...)
 		for _, w := range warnings {
-			r.warn(os.Stdout, fmt.Sprintf("%s: warning: %s", file, w))
+			r.warn(stdout, fmt.Sprintf("%s: warning: %s", file, w))
 		}
 		r.warnOfOutdatedVersion(&c, against)
 		if len(warnings) > 0 {
@@ -260,6 +261,6 @@ func (r *checkReport) check(args []string, file, against string) error {
 		holds += ", " + ctl.Plural(len(plans), "plan")
 	}
 	r.Config = &configSummary{Limits: limits, Plans: len(plans), Version: c.LimitsVersion}
-	r.print(os.Stdout, fmt.Sprintf("%s: %s; %s, version %d", file, verdict, holds, c.LimitsVersion))
+	r.print(stdout, fmt.Sprintf("%s: %s; %s, version %d", file, verdict, holds, c.LimitsVersion))
 	return nil
 }

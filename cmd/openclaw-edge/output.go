@@ -7,9 +7,14 @@ import (
 	"io"
 	"os"
 
+	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/keyprobe"
 	"github.com/openclaw/edge/node"
 )
+
+// stdout is where the commands of this package print their results. A node's greeting bypasses it,
+// because a node does not fail for lack of one.
+var stdout = cli.NewOutput(os.Stdout)
 
 // outputFlag gives a command of this package the -o of the client commands.
 type outputFlag struct {
@@ -17,7 +22,7 @@ type outputFlag struct {
 }
 
 func printJSON(v any) error {
-	e := json.NewEncoder(os.Stdout)
+	e := json.NewEncoder(stdout)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
@@ -27,7 +32,7 @@ func (c *versionCmd) run() error {
 	if c.Output == "json" {
 		return printJSON(map[string]string{"version": node.Version()})
 	}
-	fmt.Println("openclaw-edge", node.Version())
+	fmt.Fprintln(stdout, "openclaw-edge", node.Version())
 	return nil
 }
 

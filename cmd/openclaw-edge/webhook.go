@@ -40,7 +40,7 @@ func testWebhook(file string) error {
 	}
 	id, err := node.SendTestWebhook(context.Background(), &c)
 	if err == nil {
-		fmt.Println("The receiver accepted the test event", id)
+		fmt.Fprintln(stdout, "The receiver accepted the test event", id)
 	}
 	return err
 }

@@ -21,9 +21,12 @@ type flags struct {
 type versionCmd struct{}
 
 func (*versionCmd) Run() error {
-	fmt.Println("openclaw-testnet", node.Version())
+	fmt.Fprintln(stdout, "openclaw-testnet", node.Version())
 	return nil
 }
+
+// stdout is where the commands print.
+var stdout = cli.NewOutput(os.Stdout)
 
 // exitUsage is for a wrong command line.
 const exitUsage = 80
@@ -37,8 +40,8 @@ func main() {
 	command, err := program.Parse(args)
 	switch {
 	case errors.Is(err, cli.ErrHelp):
-		command.PrintHelp(os.Stdout)
-		return
+		command.PrintHelp(stdout)
+		os.Exit(stdout.ExitCode(0, os.Stderr))
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-testnet: error:", err)
 		if looksLikeConfig(args[0]) {
@@ -50,4 +53,5 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	os.Exit(stdout.ExitCode(0, os.Stderr))
 }

@@ -30,7 +30,7 @@ type pageCmd struct {
 func (c *pageCmd) Run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return c.play(ctx, os.Stdout)
+	return c.play(ctx, stdout)
 }
 
 // mostNodes is what one machine can be expected to carry, in each region.

@@ -31,13 +31,12 @@ const defaultFaultDuration = 10 * time.Minute
 // Run plays and judges. It does not return after a play: package testing ends the process.
 func (c *runCmd) Run() error {
 	if c.List {
-		return list(os.Stdout)
+		return list(stdout)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	out := os.Stdout
 	if c.Config != "" {
-		inVirtualTime(func(bubble func(func())) error { return c.measure(ctx, out, bubble) })
+		inVirtualTime(func(bubble func(func())) error { return c.measure(ctx, stdout, bubble) })
 		return nil
 	}
 	if c.FaultDuration != defaultFaultDuration {
@@ -47,7 +46,7 @@ func (c *runCmd) Run() error {
 	if err != nil {
 		return err
 	}
-	inVirtualTime(func(bubble func(func())) error { return c.playAll(ctx, out, scenarios, bubble) })
+	inVirtualTime(func(bubble func(func())) error { return c.playAll(ctx, stdout, scenarios, bubble) })
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -17,7 +18,7 @@ import (
 func inVirtualTime(play func(bubble func(func())) error) {
 	test := func(t *testing.T) {
 		err := play(func(f func()) { synctest.Test(t, func(*testing.T) { f() }) })
-		if err != nil {
+		if err = cmp.Or(err, stdout.Err()); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			t.Fail()
 		}

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/persist/datafile"
 )
@@ -121,7 +122,7 @@ func (s *session) downloadBackup(out io.Writer) (int64, error) {
 	if !sum.matches() {
 		return 0, errors.New("the download is incomplete or damaged: its checksum does not match; check the node's log")
 	}
-	if file, ok := out.(*os.File); ok {
+	if file := cli.File(out); file != nil {
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
 			return size, file.Sync()
 		}

@@ -27,6 +27,11 @@ var errUnhealthy = errors.New("unhealthy")
 type usageError struct{ error }
 
 func run(ctx context.Context, args []string, out, errs io.Writer) int {
+	checked := cli.NewOutput(out)
+	return checked.ExitCode(runCommand(ctx, args, checked, errs), errs)
+}
+
+func runCommand(ctx context.Context, args []string, out, errs io.Writer) int {
 	program := Program()
 	switch {
 	case len(args) == 0:

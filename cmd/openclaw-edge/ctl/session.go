@@ -10,12 +10,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"golang.org/x/term"
 
+	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node/api"
 )
 
@@ -130,8 +130,8 @@ func (s *session) requireNode() error {
 }
 
 func isTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
+	file := cli.File(w)
+	return file != nil && term.IsTerminal(int(file.Fd()))
 }
 
 // trustThisMachine disables certificate verification if the node's address is on this machine. The

@@ -64,8 +64,9 @@ func Main(args []string) int {
 	program := Program()
 	switch _, err := program.Parse(args); {
 	case errors.Is(err, cli.ErrHelp):
-		program.PrintHelp(os.Stdout)
-		return 0
+		out := cli.NewOutput(os.Stdout)
+		program.PrintHelp(out)
+		return out.ExitCode(0, os.Stderr)
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-edge exporter:", err)
 		return 2
