@@ -122,7 +122,7 @@ var layers = map[string][]string{
 
 	"alerts/internal/monitoring": {"node/api", "testnet/program"},
 
-	"cmd/openclaw-testnet":                 {"crdt", "node/...", "testnet/...", "alerts/...", "cmd/..."},
+	"cmd/openclaw-testnet":                 {"crdt", "node/...", "testnet/...", "alerts/...", "cmd/...", "persist/datafile"},
 	"cmd/openclaw-edge/deploy":             {"node/...", "testnet/...", "alerts/...", "cmd/...", "persist/..."}, // it has only tests
 	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
 	"cmd/openclaw-edge/internal/keyprobe":  {},

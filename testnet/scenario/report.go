@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/persist/datafile"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/page"
 )
@@ -32,7 +33,7 @@ func (r *Result) Write(dir string) (file string, err error) {
 		return "", fmt.Errorf("report: %w", err)
 	}
 	file = filepath.Join(dir, r.Scenario.Name+".html")
-	return file, os.WriteFile(file, []byte(b.String()), 0o644)
+	return file, datafile.Write(file, []byte(b.String()), 0o644)
 }
 
 func (r *Result) html(b *strings.Builder) error {

@@ -2,11 +2,15 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"syscall"
 )
 
 func (c *ratingsCmd) importFile(s *session) error {
@@ -52,7 +56,7 @@ func (c *ratingsCmd) exportFile(s *session) error {
 		return totals.writeTo(s.out)
 	}
 	if err := totals.save(file); err != nil {
-		return err
+		return fmt.Errorf("%s was not written: %w", file, err)
 	}
 	subjects := totals.lines - 1 // line breaks in names are escaped
 	if s.json {
@@ -66,10 +70,12 @@ func (c *ratingsCmd) exportFile(s *session) error {
 type heldFile struct {
 	chunks sortedRows
 	lines  int
+	size   int64
 }
 
 func (f *heldFile) Write(p []byte) (int, error) {
 	f.chunks.add(f.chunks.nextKey(), p)
+	f.size += int64(len(p))
 	f.lines += bytes.Count(p, []byte("\n"))
 	return len(p), nil
 }
@@ -83,15 +89,59 @@ func (f *heldFile) writeTo(out io.Writer) error {
 	return nil
 }
 
-// save writes the file in place, since its directory may not be writable. A failure leaves it empty.
+// save replaces a file, or the one that it links to. A failure leaves the earlier file as it was.
 func (f *heldFile) save(path string) error {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	earlier, err := os.Lstat(path)
+	if err == nil && !earlier.Mode().IsRegular() { // a rename would replace the device or the pipe
+		return f.saveInPlace(path)
+	}
+	err = f.saveByRename(path, earlier)
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EBUSY) {
+		return f.saveInPlace(path) // the directory is not writable, or the file is a mount point
+	}
+	return err
+}
+
+// saveByRename writes a temporary file, with the mode of the earlier one unless that is nil.
+func (f *heldFile) saveByRename(path string, earlier os.FileInfo) error {
+	name := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"."+rand.Text()[:8])
+	tmp, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.writeTo(out), out.Close()); err != nil {
-		_ = os.Truncate(path, 0) // fails for a device or a pipe
+	defer os.Remove(name)
+	if earlier != nil {
+		_ = tmp.Chmod(earlier.Mode().Perm()) // some file systems have no modes
+	}
+	if err := cmp.Or(f.writeTo(tmp), tmp.Sync(), tmp.Close()); err != nil {
 		return err
 	}
-	return nil
+	return os.Rename(name, path)
+}
+
+// saveInPlace overwrites a file. It first appends the new content to a regular one, so that a full
+// disk shows while the earlier content is intact.
+func (f *heldFile) saveInPlace(path string) (err error) {
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, out.Close()) }()
+	if info, err := out.Stat(); err != nil || !info.Mode().IsRegular() {
+		return cmp.Or(err, f.writeTo(out))
+	}
+	earlier, err := out.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(f.writeTo(out), out.Sync()); err != nil {
+		return errors.Join(err, out.Truncate(earlier))
+	}
+	if err := f.writeTo(io.NewOffsetWriter(out, 0)); err != nil {
+		return errors.Join(err, out.Truncate(0)) // a mix of both would look like an export
+	}
+	return cmp.Or(out.Truncate(f.size), out.Sync())
 }

@@ -11,6 +11,8 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 // Name is the data directory of a first start, in its working directory.
@@ -75,7 +77,7 @@ func (n Node) Remember(dir string) error {
 	if err != nil || read(record) == dir {
 		return err
 	}
-	return os.WriteFile(record, []byte(dir), 0o600)
+	return datafile.Write(record, []byte(dir), 0o600)
 }
 
 // Known returns the recorded directories of this user's nodes.

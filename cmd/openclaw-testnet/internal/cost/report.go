@@ -12,6 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 // Report is what the faults cost a config.
@@ -110,5 +112,5 @@ func (r *Report) Write(dir string) (string, error) {
 	}
 	name := strings.TrimSuffix(filepath.Base(r.File), filepath.Ext(r.File))
 	file := filepath.Join(dir, name+"-faults.html")
-	return file, os.WriteFile(file, page.Bytes(), 0o644)
+	return file, datafile.Write(file, page.Bytes(), 0o644)
 }
