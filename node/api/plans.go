@@ -50,7 +50,7 @@ type Customer struct {
 // Customers is one page of the list of customers that have a plan, a block or an override.
 type Customers struct {
 	Customers []Customer `json:"customers"`
-	Next      uint32     `json:"next,omitempty"` // the value of ?from= for the next page; 0 on the last page
+	Next      uint32     `json:"next,omitempty"` // the value of ?from= for the next page, on the same node; 0 on the last page
 }
 
 // ToppedUp is the response to a top-up.
@@ -128,3 +128,7 @@ type Used struct {
 
 	Then string `json:"then,omitempty"` // the quota that is spent after this one
 }
+
+// MinCustomersCursor is the lowest Customers.Next. A node of an earlier release reads such a cursor
+// as an index beyond its table, and returns an empty page.
+const MinCustomersCursor = 1 << 31

@@ -45,6 +45,8 @@ type API struct {
 	rendered *limit.Derived[rendered] // of each limit
 	ranks    singleflight.Group       // see top and stats
 
+	cursors customerCursors
+
 	untrusted     prometheus.Counter // see noteUntrusted
 	saidUntrusted atomic.Bool
 	proxies       forwarded.Detector

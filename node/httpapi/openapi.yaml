@@ -1270,6 +1270,7 @@ paths:
     get:
       operationId: listCustomers
       summary: List customers with a plan, block or override
+      description: Request all pages from the same node. A cursor returns 409 on another node, after a restart, or once the node has issued 1,024 newer ones.
       tags: [customers]
       security: *operator
       parameters:

@@ -332,6 +332,10 @@ func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if err != nil {
 		return 0, api.Refuse("from must be the value of next in the previous response")
 	}
+	index, err := s.cursors.indexOf(uint32(from))
+	if err != nil {
+		return 0, err
+	}
 	var orphaned bool
 	if r.URL.Query().Has("orphaned") {
 		if orphaned, _, err = readBool(r, "orphaned"); err != nil {
@@ -341,7 +345,8 @@ func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if from == 0 {
 		s.recordExport(r, "", "data", "plans")
 	}
-	body, _ := account.InOneSet(s.Limiter, func() (api.Customers, error) { return s.customersFrom(uint32(from), orphaned), nil })
+	body, _ := account.InOneSet(s.Limiter, func() (api.Customers, error) { return s.customersFrom(index, orphaned), nil })
+	body.Next = s.cursors.issue(body.Next)
 	return reply(w, body)
 }
 

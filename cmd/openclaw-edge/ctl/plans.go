@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"net/netip"
 	"net/url"
@@ -247,8 +246,8 @@ func (c *planListCmd) Run(s *session) error {
 	var asTable customerTable
 	hasOrphans := false
 	for from, more := uint32(0), true; more; more = from > 0 {
-		var page api.Customers
-		if _, err := s.ask("GET", fmt.Sprint("/-/plans?from=", from, filter), &page); err != nil {
+		page, err := fetchCustomers(s, from, filter)
+		if err != nil {
 			return err
 		}
 		for i := range page.Customers {

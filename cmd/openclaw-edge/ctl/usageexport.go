@@ -25,7 +25,7 @@ func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.U
 	for more := true; more; more = page.Next != "" {
 		clear(page.Usage) // a decoder leaves the fields that a row omits unchanged
 		page = api.UsagePage{Keys: []string{}, Usage: page.Usage[:0]}
-		if err := fetchUsagePage(s, query, &page); err != nil {
+		if err := s.fetchPage(query.Has("from"), func() error { return fetchUsagePage(s, query, &page) }); err != nil {
 			stop()
 			_, err = s.decode(0, nil, err, nil)
 			return all, err
