@@ -14,10 +14,13 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/storage"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -139,33 +142,68 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 		if err := n.Snapshot(ctx); err != nil {
 			return done, &api.Refusal{
 				Status: http.StatusServiceUnavailable,
-				Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error(),
+				Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore; on another node or after a restart, add --merge): " + err.Error(),
 			}
 		}
 	}
 	return done, nil
 }
 
-// inspectBackup rejects kinds that this node does not know, and counts the buckets.
+// inspectBackup rejects kinds that this node does not know, counts the buckets, and finds the data
+// that the config would leave without effect.
 func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
-	buckets, byLimit := n.Limiter.Buckets(), map[string]int{}
+	buckets := private.CollectionOf(n.Limiter.Buckets())
+	all := store.Contents{Unused: map[string]bool{}}
 	for _, b := range batches {
 		if !slices.Contains(restoreOrder, b.Kind) {
 			return fmt.Errorf("the backup contains data of kind %d, which this version does not support; upgrade the node", b.Kind)
 		}
 		if b.Kind == bucketsKind || b.Kind == slidingKind {
-			if err := buckets.Count(b.Data, byLimit); err != nil {
+			if err := buckets.Inspect(b.Data, &all); err != nil {
 				return fmt.Errorf("cannot read the buckets in the backup: %w", err)
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(byLimit)) {
-		done.Buckets += byLimit[name]
-		if n.Find(name) == nil {
-			done.UnknownLimits = append(done.UnknownLimits, name)
+	for _, b := range batches {
+		if b.Kind == recordsKind {
+			_ = ledger.Each(b.Data, func(r ledger.Record) { n.inspectRecord(r, &all) }) // mergeBackup reports the error
 		}
 	}
+	done.Buckets = all.Buckets
+	done.UnknownLimits = slices.Sorted(maps.Keys(all.Unused))
 	return nil
+}
+
+// inspectRecord adds the limits and plans to all.Unused that a top-up or an account needs and the
+// config lacks, unless the backup's own config lacked them too.
+func (n *Node) inspectRecord(r ledger.Record, all *store.Contents) {
+	needs := func(name string) {
+		if n.Find(name) == nil && (all.Limits == nil || all.Limits.Find(name) != nil) {
+			all.Unused[name] = true
+		}
+	}
+	switch r := r.(type) {
+	case *ledger.Grant:
+		needs(r.Limit)
+	case *ledger.Account:
+		for _, o := range r.Overrides {
+			if o.IsSet() {
+				needs(o.Limit)
+			}
+		}
+		plan := r.Plan.Value
+		isUnknown := plan != "" && !n.HasPlan(plan)
+		if isUnknown && (all.Limits == nil || hasPlan(all.Limits, plan)) {
+			all.Unused["plan "+plan] = true
+		}
+	}
+}
+
+func hasPlan(set *crdt.Set, name string) bool {
+	return slices.ContainsFunc(set.Limits, func(d crdt.Definition) bool {
+		_, plan, _ := d.OfPlan()
+		return plan == name
+	})
 }
 
 func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {

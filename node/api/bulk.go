@@ -30,5 +30,5 @@ type Restored struct {
 	Stored  bool      `json:"stored"`  // false: the node has no store
 
 	Dropped       int      `json:"dropped"`                  // the number of items that the node discarded during the restore, for example at max_buckets
-	UnknownLimits []string `json:"unknown_limits,omitempty"` // limits that have buckets in the backup, but are not in the config
+	UnknownLimits []string `json:"unknown_limits,omitempty"` // the limits, and plans as "plan NAME", whose data the config leaves without effect
 }

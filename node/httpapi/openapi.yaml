@@ -1346,7 +1346,9 @@ paths:
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         "200":
-          description: The backup is merged. cluster, node and time say where and when it was made.
+          description: >-
+            The backup is merged. cluster, node and time say where and when it was made.
+            Some of its data is not in effect if dropped is above 0, or if unknown_limits names limits or plans that the config lacks or defines differently.
           content:
             application/json:
               schema:

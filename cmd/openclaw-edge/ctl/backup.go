@@ -235,11 +235,13 @@ func (c *restoreCmd) Run(s *session) error {
 	}
 	s.say("restored the backup of cluster %s from %s, with %s; %s",
 		name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
+	var unknown, dropped error
 	if len(got.UnknownLimits) > 0 {
-		s.warn("the backup contains limits that are not in the config: %s; add them and restore again with --merge", strings.Join(got.UnknownLimits, ", "))
+		unknown = fmt.Errorf("the backup contains limits that are not in the config, or have another window or key there: %s\n"+
+			"Their data is not in effect; define them as in the backup's cluster, and restore again with --merge", strings.Join(got.UnknownLimits, ", "))
 	}
 	if got.Dropped > 0 {
-		return fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again with --merge", Plural(got.Dropped, "item"))
+		dropped = fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again with --merge", Plural(got.Dropped, "item"))
 	}
-	return nil
+	return errors.Join(unknown, dropped)
 }

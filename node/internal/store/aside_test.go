@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -135,12 +136,13 @@ func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
 	ids, _ := peer.Buckets().Scan(1, nil, 10)
 	batch, _ := peer.Buckets().Pack(nil, ids, 1<<16)
 	learn(t, n.Buckets(), batch)
-	saved := map[string]int{}
+	saved := store.Contents{Unused: map[string]bool{}}
+	inspect := func(_ int, batch []byte) error { return private.CollectionOf(n.Buckets()).Inspect(batch, &saved) }
 	for segment := range limit.Segments {
-		_ = n.Buckets().Save(t.Context(), []int{segment}, 1<<16, func(_ int, batch []byte) error { return n.Buckets().Count(batch, saved) })
+		_ = n.Buckets().Save(t.Context(), []int{segment}, 1<<16, inspect)
 	}
-	if saved["bench"] != 2 || n.Stats().Limits[0].Live != 1 {
-		t.Errorf("%d buckets are saved and %d are live, want 2 and 1", saved["bench"], n.Stats().Limits[0].Live)
+	if saved.Buckets != 2 || n.Stats().Limits[0].Live != 1 {
+		t.Errorf("%d buckets are saved and %d are live, want 2 and 1", saved.Buckets, n.Stats().Limits[0].Live)
 	}
 }
 

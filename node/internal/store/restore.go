@@ -276,11 +276,40 @@ func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 	return !l.Expired(&in.Bucket, r)
 }
 
-// Count decodes a batch that Save made, and adds its buckets to a count by the name of their limit.
-func (c *Collection) Count(batch []byte, byLimit map[string]int) error {
+// Contents describes the buckets of a backup.
+type Contents struct {
+	Buckets int
+	Limits  *crdt.Set       // those of the backup's node; nil if no batch has them
+	Unused  map[string]bool // the limits with buckets that counted in the backup, but would be set aside here
+}
+
+// Inspect decodes a batch that Save made, and adds it to the contents.
+func (c *Collection) Inspect(batch []byte, all *Contents) error {
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
-		if !limit.IsLocksName(in.Limit) {
-			byLimit[in.Limit]++
+		if limit.IsLocksName(in.Limit) {
+			return
+		}
+		all.Buckets++
+		all.Limits = cmp.Or(c.loader.Set, all.Limits)
+		if !hasNote(in) && !c.store.countsHere(in, all.Limits) {
+			all.Unused[in.Limit] = true
 		}
 	})
+}
+
+// countsHere reports whether the active limits would use a bucket, unless its window has ended. The
+// parameter theirs has the limits under which it was saved, and may be nil.
+func (s *Store) countsHere(in *crdt.Entry, theirs *crdt.Set) bool {
+	l := s.InForce().Find(in.Limit)
+	switch {
+	case l == nil:
+		return false
+	case !in.Bucket.IsQuota(): // any difference ends with the refill
+		return true
+	case l.Holding(in.Bucket.Gen) != nil:
+		return !isOutdated(l, keyOf(in))
+	case theirs == nil || theirs.Find(in.Limit) == nil:
+		return isQuota(l)
+	}
+	return counter.Lineage(theirs.Find(in.Limit)) == counter.Lineage(&l.Definition)
 }
