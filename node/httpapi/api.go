@@ -51,7 +51,8 @@ type API struct {
 	saidUntrusted atomic.Bool
 	proxies       forwarded.Detector
 
-	transferring atomic.Bool // see bulk
+	transferring  atomic.Bool   // see bulk
+	failedRestore atomic.Uint64 // the hash of a backup whose restore has failed midway, and may be repeated without merge=true
 }
 
 // Config is what the API answers from.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/request/errcode"
@@ -57,11 +59,16 @@ func (s *API) hasData() bool {
 
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	var restore private.Restore
+	sum := xxhash.New()
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
-		if !merge && s.hasData() {
+		mustBeRepeat := !merge && s.hasData()
+		if mustBeRepeat && s.failedRestore.Load() == 0 {
 			return errNotEmpty
 		}
-		restore, err = s.uploads().ReadBackup(body)
+		restore, err = s.uploads().ReadBackup(io.TeeReader(body, sum))
+		if err == nil && mustBeRepeat && sum.Sum64() != s.failedRestore.Load() {
+			return errNotEmpty
+		}
 		if errors.As(err, new(*memory.NoRoomError)) {
 			return &api.Refusal{Status: http.StatusInsufficientStorage, Code: api.CodeNotApplied, Detail: err.Error() + "; nothing was changed"}
 		}
@@ -76,8 +83,12 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	done, err := restore(t.r.Context())
 	s.recordRestore(t.r, &done, err)
 	if err != nil {
+		if !done.Time.IsZero() { // some of it was merged
+			s.failedRestore.Store(sum.Sum64())
+		}
 		return 0, err
 	}
+	s.failedRestore.Store(0)
 	return reply(t.w, done)
 }
 
