@@ -24,7 +24,10 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 
 // ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is
 // for use within this module.
-func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true) }
+func ResetLockout(n *Limiter, l *Limit, key string) {
+	n.store.DropLockoutAside(l, l.Shown(key))
+	n.endLockout(l, key, true)
+}
 
 // EndLockouts ends the lockouts of asks, but keeps their usage and their counts of earlier
 // lockouts. Like GiveBack, it returns an error if the coordinator of a strict limit does not
@@ -88,6 +91,9 @@ const reservedAtMost = time.Hour + time.Minute
 func (n *Limiter) reset(l *Limit, key string) {
 	now := n.ChangeTime().UnixMilli()
 	mode := store.Find
+	if n.store.DropLockoutAside(l, l.Shown(key)) { // peers need the time of the reset to drop their copies
+		mode = store.Admit
+	}
 	if n.freedBy != nil && !l.InFlight {
 		if _, reserved := n.freedBy(l, key, 1); reserved { // the bucket may have been evicted, so create it to hold the reset time
 			mode = store.Admit

@@ -167,7 +167,7 @@ func (s *Store) circumstancesOf(h *holders, b row, r *record, to *Limit) circums
 	hasRefill := to != nil && b.entry != nil && r.stoppedAt != 0 && !r.isQuota()
 	return circumstances{
 		lapsed:    s.hasLapsed(r) && !hasRefill,
-		erased:    s.isRecordErased(h, r),
+		erased:    s.isRecordErased(h, r) || s.wasReset(h, b.shard, r),
 		noRoom:    to == nil && s.exceedsMaxAside(h, b, r),
 		claimed:   to != nil,
 		starting:  !s.CaughtUp(),

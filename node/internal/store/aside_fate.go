@@ -16,7 +16,7 @@ const (
 // circumstances is everything that the fate of a bucket depends on.
 type circumstances struct {
 	lapsed  bool // it can never count again; see Store.hasLapsed
-	erased  bool // its customer was erased after its last use
+	erased  bool // its customer was erased after its last use, or it is a lockout whose key was reset
 	noRoom  bool // keeping it would exceed maxAside
 	claimed bool // an active limit counts in the same series; see Store.claimant
 

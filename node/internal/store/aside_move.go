@@ -24,9 +24,8 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 			s.noteSeries(seriesKeyOf(to, nil), r.note)
 		}
 	case owner != nil: // a lockout
-		usage := sh.find(s.hash(r.key), owner.Series, r.key)
-		if usage.entry != nil && r.since != 0 && usage.ResetAt() > r.since {
-			return row{} // the key was reset while the limit had no lockout
+		if s.wasReset(h, sh, &r) {
+			return row{}
 		}
 		if to.Policy != r.clock {
 			b = movedLock(to, r.Bucket, time.UnixMilli(r.until).Sub(s.now()))

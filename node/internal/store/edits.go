@@ -64,7 +64,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.editing.Lock()
 	defer s.editing.Unlock()
 	e := &edit{old: s.active.Load(), next: holdersOf(next)}
-	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames, e.old}
+	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames, e.old.byLocksName, e.old}
 	maps.Copy(both.bySeries, e.old.bySeries)
 	changed, resized := map[uint32]bool{}, map[uint32]bool{} // sets of series
 	for id := range both.bySeries {

@@ -140,14 +140,15 @@ func (s *Store) releaseSeries() uint32 {
 // holders is a set of limits, with the series that each of them uses. It is immutable.
 type holders struct {
 	*limit.InForce
-	bySeries map[uint32]*Limit
-	owners   map[string]*Limit // the limits with a lockout, by the name of the hidden limit that holds the lockouts
-	keyNames map[string]bool   // the names of all key parts, such as org and user
-	before   *holders          // set only during an edit, when bySeries has both the old and the new series: the limits before it
+	bySeries    map[uint32]*Limit
+	owners      map[string]*Limit // the limits with a lockout, by the name of the hidden limit that holds the lockouts
+	keyNames    map[string]bool   // the names of all key parts, such as org and user
+	byLocksName map[string]*Limit // like owners, but also the limits that have no lockout now
+	before      *holders          // set only during an edit, when bySeries has both the old and the new series: the limits before it
 }
 
 func holdersOf(f *limit.InForce) *holders {
-	h := &holders{f, map[uint32]*Limit{}, map[string]*Limit{}, map[string]bool{}, nil}
+	h := &holders{f, map[uint32]*Limit{}, map[string]*Limit{}, map[string]bool{}, map[string]*Limit{}, nil}
 	for _, l := range f.All {
 		for _, holder := range []*Limit{l, l.Previous(), l.Holding(crdt.Generation(l.End())), l.Locks} {
 			if holder != nil {
@@ -157,6 +158,7 @@ func holdersOf(f *limit.InForce) *holders {
 		for _, name := range l.Keys {
 			h.keyNames[name] = true
 		}
+		h.byLocksName[counter.LocksName(l.Name)] = l
 		if l.Locks != nil {
 			h.owners[l.Locks.Name] = l
 		}
