@@ -129,6 +129,14 @@ type Used struct {
 	Then string `json:"then,omitempty"` // the quota that is spent after this one
 }
 
+// IsPrepaid reports whether u is a prepaid balance, which cannot be reset because its spent top-ups
+// would return. That is a lifetime quota with top-ups, in which the key has no allowance or has used
+// more than that. An unlimited capacity is no allowance.
+func (u *Used) IsPrepaid() bool {
+	spendsTopUps := u.Capacity == 0 || u.Unlimited || u.Used > u.Capacity
+	return u.Window == "lifetime" && u.ToppedUp > 0 && spendsTopUps
+}
+
 // MinCustomersCursor is the lowest Customers.Next. A node of an earlier release reads such a cursor
 // as an index beyond its table, and returns an empty page.
 const MinCustomersCursor = 1 << 31

@@ -67,7 +67,10 @@ func TestResetOfAGroupKeepsPrepaidBalances(t *testing.T) {
 			a.Want("POST /v1/reset/api/ann"+query, `"burst","key":"ann","tokens":20,.*"skipped":\["credits"\]`)
 			a.Want("GET /v1/buckets/credits/ann", `"tokens":82,`)
 			a.Want("POST /v1/reset/credits/ann"+query, "^400 .*prepaid balance")
-			a.Want("POST /v1/reset/api/bob"+query, `"tokens":110,.*"restored_top_ups":8\b`)
+			a.Want("POST /v1/reset/api/bob"+query, `"skipped":\["credits"\]`)
+			a.Want("GET /v1/buckets/credits/bob", `"tokens":92,`)
+			a.OK("POST /v1/topup/daily/bob?tokens=10", `PUT /-/plans/org=bob {"overrides":{"daily":10}}`, "POST /v1/take/daily/bob?cost=18")
+			a.Want("POST /v1/reset/daily/bob"+query, `"tokens":20,.*"restored_top_ups":8\b`)
 
 			a.OK("POST /v1/topup/locking/ann?tokens=10", "POST /v1/take/only/ann?cost=10")
 			a.Want("POST /v1/take/only/ann", `^429 .*"locked":true`)

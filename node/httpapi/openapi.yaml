@@ -869,7 +869,8 @@ paths:
         description: |-
           Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
 
-          The reset of a prepaid balance by its name returns 400, and so does that of a quota with the header Idempotency-Key but without the parameter.
+          A prepaid balance is a lifetime quota in which the key has only top-ups, or has begun to spend them.
+          Its reset by name returns 400, and so does that of a quota with the header Idempotency-Key but without the parameter.
 
           A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
 

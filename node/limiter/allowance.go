@@ -28,6 +28,6 @@ func (n internals) CheckNoAllowance(l *Limit, key string) error {
 	default:
 		return nil
 	}
-	return errcode.With(api.CodeNotApplied, api.Refuse("%s is a lifetime quota with an allowance %s, so every reset would give this top-up away again; "+
+	return errcode.With(api.CodeNotApplied, api.Refuse("%s is a lifetime quota with an allowance %s, so it could not be reset once this top-up is spent; "+
 		"nothing was changed; top up a separate quota with a capacity of 0, and link the two with then", l.Name, where))
 }

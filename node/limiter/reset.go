@@ -4,12 +4,14 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
 // ResetKey clears a key's usage of a limit, its lockout and its count of earlier lockouts. Top-ups
-// are kept. For a caller-sized limit, it clears the key's buckets of all rates.
+// are kept, and so is the usage of a prepaid balance. For a caller-sized limit, it clears the key's
+// buckets of all rates.
 func (n *Limiter) ResetKey(l *Limit, key string) {
 	n.start.Use()
 	n.reset(l, key)
@@ -20,6 +22,19 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 		}
 	}
 	ResetLockout(n, l, key)
+}
+
+// IsPrepaid is api.Used.IsPrepaid for a bucket. A reset is rejected by it where it arrives, and
+// checks it again where it is applied, because the usage may be higher there. It is for use within
+// this module.
+func IsPrepaid(b *Bucket) bool {
+	if b.Limit.Window != crdt.Lifetime {
+		return false
+	}
+	u := api.Used{Used: b.Used.Tokens(), Capacity: b.Limit.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens()}
+	u.Window = "lifetime"
+	u.Unlimited = b.Limit.Unlimited
+	return u.IsPrepaid()
 }
 
 // ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is
@@ -102,7 +117,7 @@ func (n *Limiter) reset(l *Limit, key string) {
 	b := n.store.Open(l, key, mode)
 	defer b.Close()
 	l = b.Limit
-	if b.Bucket == nil {
+	if b.Bucket == nil || IsPrepaid(&Bucket{Limit: l, Used: b.Used(), ToppedUp: max(l.ToppedUp(), b.ToppedUp())}) {
 		return
 	}
 	b.ResetBackup()

@@ -275,6 +275,9 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	case reservations.QuotaReset:
 		limiter.StartEpoch(r.Takes, a.Limit, a.Key)
 		used, _ := r.confirmedUsage(a.Limit, a.Key)
+		if limiter.IsPrepaid(new(r.Takes.LookAt(a.Limit, a.Key))) {
+			used = 0
+		}
 		a.Cost = min(whole(used), crdt.MaxUsed)
 		limiter.ResetLockout(r.Takes, a.Limit, a.Key)
 	case reservations.Reset:

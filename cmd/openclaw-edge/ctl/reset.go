@@ -23,8 +23,8 @@ type resetCmd struct {
 
 func (*resetCmd) Help() string {
 	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key,
-and prepaid balances: lifetime quotas in which the key has only top-ups. Naming such a balance is an error.
---all skips every key that has spent top-ups of a lifetime quota. It resets one key after another, so it is not atomic.`
+and prepaid balances: lifetime quotas in which the key has only top-ups, or has begun to spend them. Naming such a balance is an error.
+--all skips prepaid balances too. It resets one key after another, so it is not atomic.`
 }
 
 func (*resetCmd) Examples() string {

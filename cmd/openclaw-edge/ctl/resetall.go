@@ -69,7 +69,7 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 	plan := &resetPlan{Limit: c.Limit}
 	export, err := fetchUsage(s, url.Values{"limit": {c.Limit}}, func(_ []string, u *api.Used) {
 		clears := u.Used > 0 && !c.LockoutOnly
-		if clears && isPrepaid(u) {
+		if clears && u.IsPrepaid() {
 			clears = false
 			plan.Prepaid++
 		}
@@ -127,12 +127,6 @@ func placesOf(key string) []string {
 		}
 	}
 	return places
-}
-
-// isPrepaid reports whether a key has spent top-ups that never expire, which a reset would give
-// back. Top-ups are spent after the capacity.
-func isPrepaid(u *api.Used) bool {
-	return u.Window == "lifetime" && u.ToppedUp > 0 && u.Used > u.Capacity
 }
 
 func (p *resetPlan) execute(s *session) error {

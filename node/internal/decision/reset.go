@@ -91,7 +91,7 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	var cleared, unlocked []limiter.Ask
 	for _, a := range res.Asks() {
 		b := s.Limiter.LookAt(a.Limit, a.Key)
-		if !isPrepaid(&b) || a.Limit.Name == req.Name {
+		if !limiter.IsPrepaid(&b) || a.Limit.Name == req.Name {
 			if err := s.checkReset(req, a, &b); err != nil {
 				return err
 			}
@@ -121,21 +121,14 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	return s.reset(&unlock, unlocked)
 }
 
-// isPrepaid reports whether a bucket is a prepaid balance: a lifetime quota with top-ups and no
-// allowance. A capacity of unlimited is no allowance.
-func isPrepaid(b *limiter.Bucket) bool {
-	hasAllowance := b.Limit.Base() > 0 && !b.Limit.Unlimited
-	return b.Limit.Window == crdt.Lifetime && b.ToppedUp > 0 && !hasAllowance
-}
-
 // checkReset returns an error if clearing the usage of an ask would give credits or newer usage away.
 func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) error {
 	switch {
 	case a.Limit.Window == crdt.NoWindow:
 		return nil
-	case isPrepaid(b) && !s.isRepeatedReset(req, a):
+	case limiter.IsPrepaid(b) && !s.isRepeatedReset(req, a):
 		return errcode.With(api.CodeNotApplied, api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
-			"to change the balance, top it up or revoke a top-up; to end a lockout, use only=lockout", a.Limit.Name))
+			"to change the balance, top it up or revoke a top-up; to reset an allowance, revoke all its top-ups first; to end a lockout, use only=lockout", a.Limit.Name))
 	case req.HasHeaderKey && req.IdempotencyKey == "":
 		return errcode.With(api.CodeNotApplied, api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
 			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name))

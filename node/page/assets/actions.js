@@ -14,7 +14,7 @@ const account = (who, body) => ({ method: "PUT", path: "/-/plans/" + encodeURICo
 export function rejected(config, u) {
   if (u.window !== "lifetime") return {};
   const inPlans = (config.plans ?? []).flatMap((p) => p.limits ?? []).filter((l) => l.limit === u.limit);
-  return { topUp: [u, u.terms, ...inPlans].some((l) => l.capacity > 0 && !l.unlimited), reset: u.capacity === 0 && u.topped_up > 0 };
+  return { topUp: [u, u.terms, ...inPlans].some((l) => l.capacity > 0 && !l.unlimited), reset: u.topped_up > 0 && (u.capacity === 0 || u.unlimited || u.used > u.capacity) };
 }
 
 export const unlock = (who, { limit }) => ({

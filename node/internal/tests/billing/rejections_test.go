@@ -2,6 +2,7 @@ package billing
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -102,6 +103,10 @@ func TestMistakenOperationsAreRejected(t *testing.T) {
 
 		{"reset of credits", []step{buy, spend}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
 		{"reset of credits while they are unlimited", []step{buy, spend, override(`"unlimited"`)}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
+		{"reset of credits beyond an override", []step{buy, spend, override("10")}, send("POST /v1/reset/credits/acme"), "", revokeInstead},
+		{"invoice of credits beyond an override", []step{buy, spend, override("10")}, invoice, "", revokeInstead},
+		{"reset of a group beyond an override", []step{buy, spend, override("10")}, send("POST /v1/reset/all/acme"), `"skipped":\["credits"\]`, ""},
+		{"invoice after revoking the credits", []step{buy, spend, override("10"), send("DELETE /v1/topup/credits/acme?id=pay-1")}, invoice, `"cleared":40`, ""},
 		{"reset of credits with a key", []step{buy, spend}, invoice, "", revokeInstead},
 		{"reset of credits in Go", []step{buy, spend}, embedded(func(o *harness.Operator) error { return o.Reset("credits", "acme") }), "", revokeInstead},
 		{"retry of an earlier reset", []step{override("40"), spend, invoice, override("0"), buy, spend}, invoice, `"tokens":10,.*"cleared":40.*"again":true`, ""},
@@ -184,4 +189,24 @@ func TestEveryNodeRejectsMistakesInAStrictQuota(t *testing.T) {
 			o.Want("GET /v1/limits", `"compatibility_level":2`)
 		}
 	})
+}
+
+// The node that gets the reset has not heard of the take, but the leader has.
+func TestAResetOnAnotherNodeReturnsNoCreditsThatWereJustSpent(t *testing.T) {
+	for _, query := range []string{"", "?idempotency_key=invoice-1"} {
+		harness.Story(t, 3, rejectingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+			time.Sleep(5 * time.Second)
+			for i, o := range nodes {
+				key := "org-" + strconv.Itoa(i)
+				other := nodes[(i+1)%len(nodes)]
+				other.Want("POST /v1/topup/credits/"+key+"?tokens=50", "^200 ", key)
+				other.OK("PUT /-/plans/org=" + key + ` {"overrides":{"credits":10}}`)
+				time.Sleep(time.Second)
+				other.OK("POST /v1/take/credits/" + key + "?cost=40")
+				o.Send("POST /v1/reset/credits/" + key + query)
+				time.Sleep(time.Second)
+				o.Want("GET /v1/buckets/credits/"+key, `"tokens":20,`)
+			}
+		})
+	}
 }

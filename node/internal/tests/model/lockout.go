@@ -58,10 +58,12 @@ func (m *Model) RejectsReset(r Request) bool {
 	return l != nil && m.isPrepaid(r, *l)
 }
 
-// isPrepaid reports whether l is a lifetime quota in which the key's only tokens are top-ups.
+// isPrepaid reports whether l is a lifetime quota in which the key's only tokens are top-ups, or
+// in which it has begun to spend them.
 func (m *Model) isPrepaid(r Request, l Limit) bool {
 	b := m.Lookup(l, r.Keys)
-	return l.Window == "lifetime" && !m.SizeOf(b).isAllowance() && m.ToppedUp(b) > 0
+	size := m.SizeOf(b)
+	return l.Window == "lifetime" && m.ToppedUp(b) > 0 && (!size.isAllowance() || b.Used > size.Capacity*Token)
 }
 
 // EndLockout is a reset that keeps the usage, and the count of earlier lockouts.
