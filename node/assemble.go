@@ -295,6 +295,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer
 	all[peerapi.MethodWait] = n.waits.Receive
 	all[peerapi.MethodDenials] = n.denials.Answer
+	all[peerapi.MethodDiscards] = limiter.AgreementOf(n.Limiter).AnswerDiscards
 	all[peerapi.MethodFindings] = n.status.Answer
 	all[peerapi.MethodMemoryHistory] = func([]byte) ([]byte, error) { return n.memory.SaveState(), nil }
 	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave

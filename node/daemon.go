@@ -1,8 +1,10 @@
 package node
 
 import (
+	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/server"
+	"github.com/openclaw/edge/node/internal/settings/preview"
 	"github.com/openclaw/edge/node/internal/settings/reload"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/limiter"
@@ -30,11 +32,26 @@ func (n *Node) apiConfig() httpapi.Config {
 
 // newJudge creates the part that accepts or rejects the limits of a config file.
 func (n *Node) newJudge() *reload.Judge {
-	return reload.NewJudge(reload.JudgeConfig{
-		Settings: &n.cfg, Limits: limiter.AgreementOf(n.Limiter), Customers: n.customers.PerPlan, Log: n.log, Accepted: n.reloaded,
-		HasMajority: func() bool { return n.refill.State.Load().Majority },
-		HasAllData:  func() bool { return !n.HasStrict() || n.strict.Available() },
+	limits := limiter.AgreementOf(n.Limiter)
+	hasMajority := func() bool { return n.refill.State.Load().Majority }
+	hasAllData := func() bool { return !n.HasStrict() || n.strict.Available() }
+	counter := &preview.Counter{Store: private.Of(n.Limiter).Store(), Customers: n.customers, EachRunning: n.Reservations.EachRunningKey}
+	limits.Protect(agreement.Data{
+		HasMajority: func() bool { return hasMajority() && hasAllData() }, Missing: n.missingForEdits,
+		Customers: n.customers.PerPlan, Count: counter.Count, Call: n.gossip.Call,
 	})
+	return reload.NewJudge(reload.JudgeConfig{
+		Settings: &n.cfg, Limits: limits, Log: n.log, Accepted: n.reloaded, HasMajority: hasMajority, HasAllData: hasAllData,
+	})
+}
+
+// missingForEdits implements agreement.Data.Missing.
+func (n *Node) missingForEdits() string {
+	if isReceiving(n.gossip.View()) {
+		return "this node is receiving the data of its peers"
+	}
+	cause, _ := n.life.status().Gap().Explain()
+	return cause
 }
 
 func (n *Node) newApplier() reload.Applier {

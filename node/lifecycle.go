@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts,
@@ -56,6 +57,7 @@ func (c *lifeCycle) parts() []part {
 		{name: "memory history", run: infallible(n.recallMemory), endsIn: lifecycle.Draining},
 		{name: "absences", run: infallible(n.membership.Run), endsIn: lifecycle.Draining},
 		{name: "JWT keys", run: infallible(n.tokens.Run), endsIn: lifecycle.Draining},
+		{name: "discard lists", run: infallible(limiter.AgreementOf(n.Limiter).TrackDiscards), endsIn: lifecycle.Draining},
 		{name: "config verdict", run: infallible(n.judge.Run), endsIn: lifecycle.Draining},
 
 		{name: "gossip", run: n.gossip.Run, endsIn: lifecycle.Leaving, isAwaited: true},

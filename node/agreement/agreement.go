@@ -34,10 +34,15 @@ type Agreement struct {
 	offered  atomic.Pointer[crdt.Set]
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
-	standIn  atomic.Pointer[standIn]               // nil: there is no trial
-	awaited  atomic.Bool                           // a peer has enforced older limits than this node; see reviewTrial
-	ahead    atomic.Pointer[crdt.Edition]          // see askForLimits
-	assigned atomic.Pointer[func() map[string]int] // see CaughtUp; nil until then
+	standIn  atomic.Pointer[standIn]      // nil: there is no trial
+	awaited  atomic.Bool                  // a peer has enforced older limits than this node; see reviewTrial
+	ahead    atomic.Pointer[crdt.Edition] // see askForLimits
+
+	data      *Data       // see Protect
+	isStarted atomic.Bool // see Start; until then, no edit is rejected for its effect on data
+	caughtUp  atomic.Bool // see CaughtUp
+	discards  discards
+	adopted   chan struct{} // wakes TrackDiscards
 
 	mu      sync.Mutex // guards what follows, and is held while a set is applied
 	file    *crdt.Set  // this node's own limits
@@ -48,7 +53,7 @@ type Agreement struct {
 
 // New returns an Agreement for a node whose active limits are file, the limits in its config file.
 func New(cfg Config, file *crdt.Set) *Agreement {
-	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), file: file}
+	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), adopted: make(chan struct{}, 1), file: file}
 	a.changed.Store(true)
 	a.upgrade.withheld.Store(file != nil && a.needs(file) > 0)
 	return a
@@ -60,19 +65,25 @@ func New(cfg Config, file *crdt.Set) *Agreement {
 //
 // A node that knows no other member accepts any version, because its file is its only source of
 // limits. A partitioned node still knows other members.
-func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool) error {
-	return a.Reload(File{Limits: limits, Version: version}, force)
+//
+// Replace rejects the same edits as Check.
+func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool, discard ...string) error {
+	f := File{Limits: limits, Version: version, Discard: discard}
+	if err := a.Check(f, force); err != nil {
+		return err
+	}
+	return a.Reload(f, force)
 }
 
 // File is the limits of a config file.
 type File struct {
-	Name        string // for messages
-	Limits      []crdt.Definition
-	Version     uint64
-	GuardsPlans bool // it is rejected if it removes a plan that has customers
+	Name    string // for messages
+	Limits  []crdt.Definition
+	Version uint64
+	Discard []string // see config.Config.Discard
 }
 
-// Reload is like Replace, but also applies File.GuardsPlans, even with force.
+// Reload is Replace for a file that has passed Check. It is for use within this module.
 func (a *Agreement) Reload(f File, force bool) error {
 	a.awaitVersions(f.Limits)
 	a.mu.Lock()
@@ -90,9 +101,6 @@ func (a *Agreement) Reload(f File, force bool) error {
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	if err := a.CheckPlans(f, true); err != nil {
-		return err
-	}
 	a.file = file
 	if err := a.checkMembers(file); err != nil {
 		return err
@@ -100,21 +108,25 @@ func (a *Agreement) Reload(f File, force bool) error {
 	switch held := newest.Version(); {
 	case force || len(a.View().Members) <= 1:
 	case f.Version <= held && file.Same(current):
-		a.reloadedInTrial(current)
+		a.reloaded(f, file, current)
 		return nil
 	case f.Version <= held:
-		return &api.Refusal{Status: http.StatusConflict,
-			Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
-				"or reload with --force (force=true) to replace the cluster's limits with this file's", held, f.Version, held+1)}
+		return errOutdated(held, f.Version)
 	}
 	if file.Edition != current.Edition {
 		if err := a.apply(file); err != nil {
 			return err
 		}
 	}
-	a.reloadedInTrial(file)
+	a.reloaded(f, file, file)
 	a.stopWithholding()
 	return nil
+}
+
+func errOutdated(held, version uint64) error {
+	return &api.Refusal{Status: http.StatusConflict,
+		Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
+			"or reload with --force (force=true) to replace the cluster's limits with this file's", held, version, held+1)}
 }
 
 func (a *Agreement) apply(set *crdt.Set) error {
@@ -157,6 +169,10 @@ func (a *Agreement) adopt(set *crdt.Set) {
 	if err := a.apply(set); err != nil {
 		a.Reject(&Rejected{set.Edition, set, err})
 		return
+	}
+	select {
+	case a.adopted <- struct{}{}:
+	default:
 	}
 	a.Log.Info("applied the cluster's limits", "version", set.Edition.Version(), "limits", len(set.Limits))
 }

@@ -13,17 +13,19 @@ import (
 // keeps its file on trial from a peer that lacks it.
 const quietReviews = 3
 
-// trial is the state of a node that has started with a config file that may remove a plan with
-// customers, or reuse the cluster's version. Such a file must not replace working limits. A reload
+// trial is the state of a node that has started with a config file that may destroy customer
+// data, or reuse the cluster's version. Such a file must not replace working limits. A reload
 // compares the file with the active limits, but a starting node has to find those first. Until it
 // has, the file is on trial, and the node does not send it to any peer.
 type trial struct {
 	file     *crdt.Set
 	name     string // of the file, for messages
-	isMember bool   // the node's settings say that it belongs to a cluster
+	discard  []string
+	isMember bool // the node's settings say that it belongs to a cluster
 
 	working     *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
 	reason      error     // why the file is rejected, so that working is applied instead; nil: it is not
+	isUntried   bool      // working is from an earlier trial, so peers do not get it; see discardState.Untried
 	usesStores  bool      // the disk has no saved limits, so those in the stores are used
 	stored      *crdt.Set // the newest limits in the stores; nil: none
 	heardPeer   bool      // a peer has sent its limits
@@ -43,21 +45,26 @@ type standIn struct {
 // Start puts the config file on trial (see the type trial) if it may replace working limits, and
 // reports whether it has. It must be called before gossip runs. The parameter saved holds the limits
 // that were active when the node last stopped, or nil.
-func (a *Agreement) Start(name string, isMember bool, saved *crdt.Set) (isPending bool) {
+func (a *Agreement) Start(f File, isMember bool, saved *crdt.Set) (isPending bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.isStarted.Store(true)
 	if IsBuiltIn(a.file) {
-		name = "the built-in config, which applies without --config"
+		f.Name = "the built-in config, which applies without --config"
 	}
-	t := &trial{file: a.file, name: name, isMember: isMember, usesStores: saved == nil}
+	t := &trial{file: a.file, name: f.Name, discard: f.Discard, isMember: isMember, usesStores: saved == nil}
+	t.isUntried = saved != nil && saved.Edition == a.discards.get().Untried
 	// A newer file may lack a plan that was added while this node was down.
-	if saved != nil && !t.file.Newer(saved) && !t.reusesVersion(saved) && a.objections(t, saved) == nil {
+	isKnown := saved != nil && !t.isUntried && !t.file.Newer(saved) && !t.reusesVersion(saved)
+	if isKnown && a.objections(t, saved) == nil {
+		a.noteAccepted(t.file, t.discard)
 		return false
 	}
 	a.trial = t
-	a.updateStandIn()
 	if saved != nil {
 		a.compareFile(saved)
+	} else {
+		a.updateStandIn()
 	}
 	return true
 }
@@ -65,7 +72,11 @@ func (a *Agreement) Start(name string, isMember bool, saved *crdt.Set) (isPendin
 // objections returns why the file of a trial must not replace the working limits, or nil. Under the
 // same version, it would win or lose by its hash.
 func (a *Agreement) objections(t *trial, working *crdt.Set) error {
-	err := a.checkRemoved(t.name, removedPlans(working.Limits, t.file.Limits), t.hasMajority)
+	e := &edit{name: t.name, discard: t.discard, working: working, file: t.file, hasMajority: t.hasMajority, hasAsked: t.hasMajority}
+	err := a.checkPlans(e)
+	if err == nil {
+		err = a.measure(e)
+	}
 	// A single node applies any version. A seed may learn only from its peers that it is none.
 	if t.reusesVersion(working) && (t.isMember || len(a.View().Members) > 1) {
 		version := t.file.Edition.Version()
@@ -94,8 +105,8 @@ func (a *Agreement) Loading(batch []byte) {
 }
 
 // Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has
-// the limits and customers of a majority, and the trial ends. Until then, every plan is assumed to
-// have customers. If the trial has ended in another way, there is no error. Verdict is for use
+// the limits and customers of a majority, and the trial ends. Until then, data is assumed to
+// exist. If the trial has ended in another way, there is no error. Verdict is for use
 // within this module.
 func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 	a.mu.Lock()
@@ -145,7 +156,8 @@ func (a *Agreement) heardInTrial(set *crdt.Set) {
 	switch {
 	case set.Newer(t.file) && !mayReuseVersion: // the peer's newer limits replace the file's, so it no longer matters
 		a.endTrial()
-	case t.working == nil || set.Newer(t.working):
+	case t.working == nil || t.isUntried || set.Newer(t.working):
+		t.isUntried = false
 		a.compareFile(set)
 	}
 }
@@ -186,20 +198,22 @@ func IsBuiltIn(set *crdt.Set) bool {
 	return err == nil && set.Edition == builtIn.Edition
 }
 
-// reloadedInTrial handles an accepted reload while the config file is on trial (see the type
-// trial). If that file was rejected, the new one has been compared with the working limits, and the
-// trial ends. Otherwise it continues with the new file. Caller holds mu.
-func (a *Agreement) reloadedInTrial(file *crdt.Set) {
-	switch t := a.trial; {
-	case t == nil:
-	case t.reason == nil:
-		t.file = file
-	default:
+// reloaded handles an accepted reload, after which active is in force. If the file on trial was
+// rejected, the new one has been compared with the working limits, and the trial ends. Otherwise it
+// continues with the new file. Caller holds mu.
+func (a *Agreement) reloaded(f File, file, active *crdt.Set) {
+	if t := a.trial; t != nil && t.reason == nil {
+		t.file, t.discard = active, f.Discard
+		a.updateStandIn()
+		return
+	}
+	a.noteAccepted(file, f.Discard)
+	if a.trial != nil {
 		a.endTrial()
 	}
 }
 
-// reviewTrial ends a trial that has had no Verdict, if the file removes no known plan and a peer
+// reviewTrial ends a trial that has had no Verdict, if the file destroys no known data and a peer
 // lacks it. That lets an operator change the limits during an outage. If no peer lacks the file,
 // waiting for a majority costs nothing. It is called once per reviewEvery. Caller holds mu.
 func (a *Agreement) reviewTrial() {
@@ -219,12 +233,24 @@ func (a *Agreement) reviewTrial() {
 // updateStandIn makes ForPeer return the last working limits, if there are any, instead of the
 // config file that is on trial. Caller holds mu.
 func (a *Agreement) updateStandIn() {
-	a.standIn.Store(&standIn{a.trial.working})
+	t := a.trial
+	sent := t.working
+	if t.isUntried {
+		sent = nil
+	}
+	a.standIn.Store(&standIn{sent})
+	if t.reason == nil {
+		a.discards.update(func(s *discardState) { s.Untried = t.file.Edition })
+	}
 	a.changed.Store(true)
 }
 
 // endTrial ends the trial, so that peers are sent the active limits again. Caller holds mu.
 func (a *Agreement) endTrial() {
+	if t := a.trial; t.reason == nil {
+		a.noteAccepted(t.file, t.discard)
+	}
+	a.discards.update(func(s *discardState) { s.Untried = crdt.Edition{} })
 	a.trial = nil
 	a.standIn.Store(nil)
 	a.changed.Store(true)

@@ -34,8 +34,9 @@ func TestARemovedPlanWaitsForCustomersThatArriveAfterAPeersLimits(t *testing.T) 
 	}, file)
 	customers := map[string]int{}
 
-	a.Start("edge.yaml", true, working)
-	a.CaughtUp(func() map[string]int { return customers })
+	a.Protect(Data{Customers: func() map[string]int { return customers }})
+	a.Start(File{Name: "edge.yaml"}, true, working)
+	a.CaughtUp()
 	a.Follow(working)
 	customers["pro"] = 1
 	if _, err := a.Verdict(true); err == nil {

@@ -59,6 +59,10 @@ type Config struct {
 	Limits        []crdt.Definition
 	LimitsVersion uint64 // 0 with the built-in limits: any file in the cluster wins over them
 
+	// Discard names the limits whose data the edit to Limits may destroy. An entry is a name that the
+	// previous list lacked, or NAME@VERSION, which counts only for that LimitsVersion.
+	Discard []string
+
 	networkFiles []networkFile // see NetworkFiles
 
 	GossipKeys       [][]byte          // first one encrypts, all decrypt; none: plain text

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -57,7 +58,7 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	return limits, r.err()
 }
 
-// ReadPolicy is like Read, but returns only what decides requests: Limits, LimitsVersion and TrustedProxies. The secrets and files that other
+// ReadPolicy is like Read, but returns only what decides requests: Limits, LimitsVersion, Discard and TrustedProxies. The secrets and files that other
 // sections name need not exist.
 func ReadPolicy(path string) (c Config, warnings []string, err error) {
 	c = Default()
@@ -80,6 +81,7 @@ func ReadPolicy(path string) (c Config, warnings []string, err error) {
 // policy reads the level, the address lists, the trusted proxies, the limits and their groups.
 func (r *reader) policy(f *fileSchema, c *Config) {
 	r.checkLevel(&f.Level)
+	c.Discard = r.discard(f.Discard)
 	r.networks(f.Networks)
 	c.networkFiles = r.networkFiles
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
@@ -210,6 +212,19 @@ func (r *reader) label(a at[string], otherwise, path string) string {
 		r.fail(a.pos, "%s: invalid name %q; %s", path, a.value, labelHelp)
 	}
 	return a.or(otherwise)
+}
+
+var discardEntry = regexp.MustCompile(`^[a-z0-9_.-]{1,64}(@[1-9]\d{0,14})?$`)
+
+// discard reads the list of that name. Its limits need not exist, because the edit may remove them.
+func (r *reader) discard(list []at[string]) (entries []string) {
+	for _, entry := range list {
+		if entry.good && !discardEntry.MatchString(entry.value) {
+			r.fail(entry.pos, "discard: invalid entry %q; write the name of a limit, or NAME@VERSION", entry.value)
+		}
+		entries = append(entries, entry.value)
+	}
+	return entries
 }
 
 // checkLevel accepts only compatibility_level: 2. The setting has no effect, but the previous release

@@ -30,6 +30,8 @@ type fileSchema struct {
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. A plan can be [removed](../guides/customers.md#remove-or-rename-a-plan) once it has no customers."`
 
+	Discard []at[string] `yaml:"discard" apply:"reload" doc:"Limits whose usage, top-ups or accounts this edit may [discard](config-changes.md#discard-data). A name counts only if the previous file lacks it, and 'NAME@VERSION' only in that 'version'."`
+
 	Networks mapping[networkSchema] `yaml:"networks" apply:"cluster" doc:"Named [address lists](../guides/limits.md#name-address-lists). A name has 1 to 64 letters, digits, '_' or '-', and starts with a letter. In a setting that names a list, neighboring ranges are merged before they count toward its maximum."`
 
 	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`

@@ -40,7 +40,7 @@ func dataUseOf(methods, pattern string, who access.Who) dataUse {
 	switch {
 	case who == access.Always || slices.Contains(aboutTheNode, pattern):
 		return needsNoData
-	case methods == "GET" || who == access.Reads || pattern == "/-/snapshot":
+	case methods == "GET" || who == access.Reads || pattern == "/-/snapshot" || pattern == "/-/preview":
 		return readsData
 	}
 	return changesData

@@ -1361,7 +1361,7 @@ paths:
     post:
       operationId: reload
       summary: Reload the config file
-      description: Returns 422 if the file is invalid. With force, the file applies even if its version is not newer.
+      description: Returns 422 if the file is invalid, or would destroy customer data that it does not discard. With force, the file applies even if its version is not newer.
       tags: [operations]
       security: *operator
       parameters: [&force {$ref: "#/components/parameters/force"}]
@@ -1369,6 +1369,54 @@ paths:
         "200":
           description: The file is applied. restart says that another changed setting needs a restart.
           content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, warnings: *strings, strict_unavailable: {type: string, description: The nodes for which the cluster's first strict limit waits.}}}}}
+        default: *error
+  /-/preview:
+    post:
+      operationId: preview
+      summary: Show what a reload of some limits would do
+      description: Changes nothing. The command `openclaw-edge check FILE --against URL` encodes the limits, and sends this request.
+      tags: [operations]
+      security: *operator
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [limits]
+              properties:
+                limits: {type: string, format: byte, description: "The limits and the version of a config file, in the encoding that nodes exchange."}
+                discard: *strings
+                file: {type: string, description: The file's name in messages.}
+      responses:
+        "200":
+          description: The effect on each limit of the cluster and of the file. All figures count keys.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, version, limits]
+                properties:
+                  node: {type: string}
+                  version: {type: integer, description: The version of the active limits.}
+                  active: {type: string, format: byte, description: "The active limits, encoded as in the request."}
+                  rejection: {type: string, description: Why the node would reject the file.}
+                  incomplete: {type: string, description: Why the figures may be too low.}
+                  limits:
+                    type: array
+                    items:
+                      type: object
+                      required: [name, usage, previous_usage, credits, plans, blocks, overrides, denied]
+                      properties:
+                        name: {type: string}
+                        changes: *strings
+                        usage: &kept {type: object, required: [keep, lose], properties: {keep: *integer, lose: *integer}}
+                        previous_usage: *kept
+                        credits: *kept
+                        plans: *kept
+                        blocks: *kept
+                        overrides: *kept
+                        denied: {type: integer, description: "Keys with usage that can take a token now, and cannot after the edit."}
         default: *error
   /-/refill:
     post:

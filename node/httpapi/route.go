@@ -111,6 +111,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/json", access.Open, s.envoyJSON},
 		{"GET", "/healthcheck", access.Always, s.envoyHealth},
 		{"POST", "/-/reload", access.Operator, withQuery(s.reloadFile, "force")},
+		{"POST", "/-/preview", access.Operator, s.preview},
 		{"POST", "/-/refill", access.Operator, withQuery(s.refill, "paused")},
 		{"POST", "/-/failover", access.Operator, s.failover},
 		{"POST", "/-/snapshot", access.Operator, withQuery(s.snapshot)},

@@ -56,6 +56,24 @@ func Revoked(c *Customers, limit, key string, window uint32) crdt.Milli {
 	return min(max(0, c.revoked[grantedTo{limit, key, window}]), maxGranted)
 }
 
+// EachGranted calls visit for each bucket that has grants, and releases the lock after every 256.
+// visit must not call c. It is for use within this module.
+func EachGranted(c *Customers, visit func(limit, key string, window uint32)) {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	visited := 0
+	for to, sum := range c.granted {
+		if sum > 0 {
+			visit(to.limit, to.key, to.window)
+		}
+		visited++
+		if visited%256 == 0 {
+			c.table.RUnlock()
+			c.table.RLock() //nolint:staticcheck // the lock was released so that waiting takes can run
+		}
+	}
+}
+
 // GrantedKeys returns the keys that have grants for a limit in one window.
 func (c *Customers) GrantedKeys(limit string, window uint32) (keys []string) {
 	c.table.RLock()

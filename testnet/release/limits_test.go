@@ -29,7 +29,7 @@ func reloadWith(t *testing.T, n *process.Node, config string) (status int, body 
 
 func TestEveryNodeWarnsOfAChangeThatResetsUsage(t *testing.T) {
 	config := func(version int, window string) string {
-		return fmt.Sprintf("version: %d\nlimits: [{name: calls, capacity: 1, window: %s}]\n", version, window)
+		return fmt.Sprintf("version: %d\nlimits: [{name: calls, capacity: 1, window: %s}]\ndiscard: [calls@%[1]d]\n", version, window)
 	}
 	warns := func(n *process.Node, change string) {
 		t.Helper()

@@ -106,6 +106,11 @@ func checkStepsAndExpiries(t *testing.T, n *process.Node) {
 func revertEdit(t *testing.T, n *process.Node) {
 	file := filepath.Join(n.Dir, "config.yaml")
 	text := regexp.MustCompile(`(?m)^.*# was: `).ReplaceAllString(readFile(t, file), "  - ")
+	var edited []string
+	for _, match := range regexp.MustCompile(`(?m)^ *- \{name: (\w+).*# was: `).FindAllStringSubmatch(readFile(t, file), -1) {
+		edited = append(edited, match[1])
+	}
+	text += "\ndiscard: [" + strings.Join(edited, ", ") + "]\n"
 	if err := os.WriteFile(file, []byte(strings.Replace(text, "version: 2", "version: 3", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}

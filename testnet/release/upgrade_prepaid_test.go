@@ -63,9 +63,14 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 		whole(nodes, version)
 		trade(n, "credits", "exact")
 	}
-	rename := func(n *process.Node, name string) {
+	rename := func(n *process.Node, name, discard string) {
 		version, third = version+1, name
-		if status, body := reloadWith(t, n, config()); status != http.StatusOK {
+		if discard != "" {
+			if status, body := reloadWith(t, n, config()); status != http.StatusUnprocessableEntity {
+				t.Fatal("without discard: ", status, body)
+			}
+		}
+		if status, body := reloadWith(t, n, config()+discard); status != http.StatusOK {
 			t.Fatal(status, body)
 		}
 		whole(nodes, version)
@@ -75,9 +80,9 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	trade(nodes[0], "credits", "exact", "spare")
 	replace(nodes[0], today)
 	replace(nodes[1], today)
-	rename(nodes[0], "spar")
+	rename(nodes[0], "spar", "discard: [spare]\n")
 	replace(nodes[0], before)
-	rename(nodes[0], "spare")
+	rename(nodes[0], "spare", "") // the older release applies any edit, and its peers follow
 	replace(nodes[0], today)
 	replace(nodes[2], today)
 	trade(nodes[2], "spare")

@@ -32,5 +32,6 @@ const (
 	MethodMemoryHistory gossip.Method = 36 // send what memory.Budget.SaveState returns
 
 	MethodAccounts   gossip.Method = 41 // send your copies of some customers' accounts
+	MethodDiscards   gossip.Method = 43 // send the names that the file of your limits discards
 	MethodDepartures gossip.Method = 45 // say how long former members have been away
 )

@@ -9,6 +9,9 @@ import "github.com/openclaw/edge/gossip"
 // AccountsSince is the version that introduced MethodAccounts.
 const AccountsSince = 15
 
+// DiscardsSince is the version that introduced MethodDiscards.
+const DiscardsSince = 15
+
 // DeparturesSince is the version that introduced MethodDepartures.
 const DeparturesSince = 15
 

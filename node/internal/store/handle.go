@@ -159,6 +159,17 @@ func (h *Handle) Touch() { h.row.touch(dirtyBucket) }
 // Key returns the bucket's key.
 func (h *Handle) Key() string { return h.row.key() }
 
+// Sibling returns the bucket that the same key has in a series, or nil. It must not be changed.
+func (h *Handle) Sibling(series uint32) *crdt.Bucket {
+	if series == h.row.series {
+		return h.Bucket
+	}
+	if b := h.row.shard.find(h.store.hash(h.Key()), series, h.Key()); b.entry != nil {
+		return &b.Bucket
+	}
+	return nil
+}
+
 // OwnSlot returns the ID for a new slot, which a change uses if this node has no slot in the bucket
 // yet.
 func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }

@@ -34,8 +34,7 @@ func (s *Store) previousRun(h *holders) *edit {
 	} else if before != nil && before.Edition.Number < set.Edition.Number && set.Same(h.Set) {
 		set, e.appliedAs = before, set.Edition.Number
 	}
-	scratch := limit.Registry{Refill: s.cfg.Refill, Time: s.cfg.Time, Customers: s.cfg.Customers, SeriesOf: s.seriesOf}
-	old, err := scratch.Apply(set, new(limit.InForce))
+	old, err := s.Build(set)
 	if err != nil {
 		return nil
 	}
@@ -45,6 +44,12 @@ func (s *Store) previousRun(h *holders) *edit {
 	e.old = holdersOf(old)
 	s.restart.Store(e)
 	return e
+}
+
+// Build returns the limits of a set with the series that they would use, without activating them.
+func (s *Store) Build(set *crdt.Set) (*limit.InForce, error) {
+	scratch := limit.Registry{Refill: s.cfg.Refill, Time: s.cfg.Time, Customers: s.cfg.Customers, SeriesOf: s.seriesOf}
+	return scratch.Apply(set, new(limit.InForce))
 }
 
 // RestoreSteps is limit.RestoreSteps for the active limits, and for those of the previous run,

@@ -14,7 +14,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -137,9 +139,20 @@ var exchanges = []struct {
 	{"GET /-/backup", "", 200},
 	{"POST /-/restore?merge=true", "BACKUP", 200},
 	{"POST /-/reload?force=true", "", 200},
+	{"POST /-/preview", previewBody(), 200},
 	{"POST /-/refill?paused=false", "", 200},
 	{"POST /-/failover?on=false", "", 200},
 	{"POST /-/forget/nobody", "", 404},
+}
+
+// previewBody is a request to replace all limits by the built-in ones.
+func previewBody() string {
+	set, err := crdt.NewSet(0, 2, config.Default().Limits)
+	if err != nil {
+		panic(err)
+	}
+	body, _ := json.Marshal(api.PreviewRequest{Limits: set.Bytes(), Discard: []string{"daily"}, File: "edge.yaml"})
+	return string(body)
 }
 
 // Every operation is called, and a field that the document lacks is an error.

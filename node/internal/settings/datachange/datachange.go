@@ -13,6 +13,8 @@ import (
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
+const quota = "quota" // see kindOf
+
 const listOrphans = "List them with `openclaw-edge plan list --orphaned`"
 
 // Change is an edit that resets customer data, changes its meaning, or leaves it without a limit,
@@ -140,7 +142,7 @@ func kindOf(d *crdt.Definition) string {
 	case d.InFlight:
 		return "concurrency limit"
 	case d.Window != crdt.NoWindow && !d.Interval().Short():
-		return "quota"
+		return quota
 	case d.MaxRate != crdt.Rate{}:
 		return "caller-sized limit"
 	}

@@ -38,8 +38,8 @@ func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err er
 	if err := next.Check(); err != nil {
 		return nil, err
 	}
-	file, err := a.Judge.check(c, force)
-	if err != nil {
+	file := fileOf(c)
+	if err := a.Judge.Limits.Check(file, force); err != nil {
 		return nil, err
 	}
 	if err := a.rotateKeys(c); err != nil {

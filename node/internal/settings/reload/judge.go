@@ -22,8 +22,7 @@ type JudgeConfig struct {
 	Settings    *config.Config // what the node was started with, including its flags
 	Limits      *agreement.Agreement
 	HasMajority func() bool
-	HasAllData  func() bool           // reports false while strict limits have no leader, because a majority may then lack what an empty disk has lost
-	Customers   func() map[string]int // returns the number of customers of each plan
+	HasAllData  func() bool // reports false while strict limits have no leader, because a majority may then lack what an empty disk has lost
 	Log         *slog.Logger
 	Accepted    prometheus.Gauge // set to 0 while there is a Fault, and otherwise to 1
 }
@@ -61,12 +60,7 @@ func (j *Judge) Record(err error) (isNew bool) {
 	return before != j.Fault()
 }
 
-func nameOf(c *config.Config) string { return cmp.Or(c.File, "Config.Limits") }
-
-// check returns the limits of a reloaded file, and an error if it removes a plan that has customers.
-func (j *Judge) check(c *config.Config, force bool) (agreement.File, error) {
-	// An outdated file removes no plan, and its gossip settings must still apply.
-	isOutdated := !force && len(j.Limits.View().Members) > 1 && c.LimitsVersion <= j.Limits.Newest().Edition.Version()
-	file := agreement.File{Name: nameOf(c), Limits: c.Limits, Version: c.LimitsVersion, GuardsPlans: !isOutdated}
-	return file, j.Limits.CheckPlans(file, j.HasMajority() && j.HasAllData())
+// fileOf returns the settings of a config that package agreement judges.
+func fileOf(c *config.Config) agreement.File {
+	return agreement.File{Name: cmp.Or(c.File, "Config.Limits"), Limits: c.Limits, Version: c.LimitsVersion, Discard: c.Discard}
 }

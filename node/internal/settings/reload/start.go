@@ -46,14 +46,14 @@ func (j *Judge) Start(saved *crdt.Set) error {
 	}
 	isMember := c.WantedVoters() > 1 || c.NoVote
 	j.start.saved = saved
-	j.start.isPending = j.Limits.Start(nameOf(c), isMember, saved)
+	j.start.isPending = j.Limits.Start(fileOf(c), isMember, saved)
 	return nil
 }
 
 // CaughtUp is called once, when the node has loaded its customers, and before it is ready. A single
 // node gets its verdict here.
 func (j *Judge) CaughtUp() {
-	j.Limits.CaughtUp(j.Customers)
+	j.Limits.CaughtUp()
 	s, now := &j.start, time.Now()
 	s.caughtUpAt = now
 	s.cutOffAt, s.unsyncedAt = now, now
@@ -88,6 +88,9 @@ func (j *Judge) review(now time.Time) {
 	s := &j.start
 	isPending, err := j.Limits.Verdict(false)
 	if isPending && j.isInformed(now, err != nil) {
+		if err != nil && len(j.Settings.Discard) > 0 {
+			j.Limits.AskForDiscards(context.Background())
+		}
 		isPending, err = j.Limits.Verdict(true)
 	}
 	s.isPending = isPending

@@ -83,7 +83,7 @@ limits:
 groups: {both: [rate, pair]}
 plans: {pro: {rate: 2000}}
 `, s.version, source))
-	if err := s.Replace(s.Config.Limits, s.version); err != nil {
+	if err := s.Replace(s.Config.Limits, s.version, s.Config.Discard...); err != nil {
 		s.T.Fatal(err)
 	}
 	time.Sleep(10 * time.Second)

@@ -179,7 +179,7 @@ func TestARowStaysWithItsCustomerAfterAnEdit(t *testing.T) {
 		send(n, "/v1/take/pair?org=acme&user=bob")
 		send(n, "/v1/take/closed/acme")
 		edited := strings.NewReplacer("[org, user]", "[user, org]", "closed", "renamed").Replace(file)
-		if err := n.Replace(fixture.WithFile(t, n.Config, edited).Limits, 2); err != nil {
+		if err := n.Replace(fixture.WithFile(t, n.Config, edited).Limits, 2, "pair", "closed"); err != nil {
 			t.Fatal(err)
 		}
 		want(n, "key=org=acme", "1 pair acme|bob rate_limited 1", "1 closed acme rate_limited 1")

@@ -99,7 +99,7 @@ envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
 	f.mustCall("PUT", "/-/plans/network=203.0.113.7?blocked=abuse")
 	f.mustCall("PUT", "/-/plans/network=2001:db8:1:2::1?blocked=abuse")
 	edited := fixture.WithFile(t, fixture.Config(t), fmt.Sprintf(file, 2, "ipv4_prefix: 24, ipv6_prefix: 48"))
-	if err := f.Replace(edited.Limits, 2); err != nil {
+	if err := f.Replace(edited.Limits, 2, "wide"); err != nil {
 		t.Fatal(err)
 	}
 	ways := map[string]func(address string){

@@ -43,7 +43,7 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 				stop()
 				f.Node, at, stop = nodetest.Start(t, c, node.New)
 				f.HTTPAddr = at.HTTP
-			} else if err := n.Replace(c.Limits, 2); err != nil {
+			} else if err := n.Replace(c.Limits, 2, c.Discard...); err != nil {
 				t.Fatal(err)
 			}
 			ann = fixture.IDOf(f.mustCall("POST", "/v1/renew/"+ann+"?tokens=4&usd=8&ttl=60s"))

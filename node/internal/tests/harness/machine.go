@@ -16,9 +16,11 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/program"
@@ -225,6 +227,11 @@ func (m *Machine) copyDisk() string {
 		m.T.Fatal(err)
 	}
 	return dir
+}
+
+// Impose applies the limits of c without a check for lost data, like those of a peer.
+func (m *Machine) Impose(c *config.Config) error {
+	return limiter.AgreementOf(m.Limiter).Reload(agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Discard: c.Discard}, false)
 }
 
 // Level returns the tokens in a bucket.

@@ -98,11 +98,11 @@ func (o *Operator) WantUsage(query string, used, toppedUp float64) {
 	}
 }
 
-// Reload replaces the limits of the running node, and those of later starts.
+// Reload replaces the limits of the running node, and those of later starts. It makes any edit.
 func (o *Operator) Reload(version int, yaml string) {
 	o.T.Helper()
 	o.Config = fixture.WithFile(o.T, o.Config, AccountsFile(version, yaml))
-	if err := o.Replace(o.Config.Limits, uint64(version)); err != nil {
+	if err := o.Impose(&o.Config); err != nil {
 		o.T.Fatal(err)
 	}
 }

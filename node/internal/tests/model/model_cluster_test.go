@@ -52,7 +52,9 @@ func newCluster(t *testing.T, net *memnet.Network, nodes int, seeds rand.Source)
 
 // parse sets the config for later starts.
 func (c *cluster) parse(yaml string) (err error) {
+	before := c.config
 	c.config, _, err = config.Parse("", []byte(yaml))
+	c.config.Discard = fixture.DiscardAll(&before, c.config.LimitsVersion)
 	restoreRejected(&c.config)
 	return err
 }
@@ -65,7 +67,7 @@ func (c *cluster) configure(yaml string) (err error) {
 	for _, m := range c.members {
 		if m.Node != nil {
 			m.Server().Envoy.Replace(c.config.Envoy) // without a file, because a file watcher would stop virtual time
-			err = errors.Join(err, m.Replace(c.config.Limits, c.config.LimitsVersion))
+			err = errors.Join(err, m.Impose(&c.config))
 		}
 	}
 	return err
@@ -155,6 +157,7 @@ func (c *cluster) reachableFrom(m *member) (n int) {
 
 func (c *cluster) launch(m *member, join []string) error {
 	m.Config.Limits, m.Config.LimitsVersion, m.Config.Envoy, m.Config.Join = c.config.Limits, c.config.LimitsVersion, c.config.Envoy, join
+	m.Config.Discard = c.config.Discard
 	if err := m.TryLaunch(); err != nil {
 		return err
 	}

@@ -116,7 +116,7 @@ func (s *history) edit() {
 		if h.process == nil {
 			continue
 		}
-		if err := h.Replace(h.Config.Limits, h.Config.LimitsVersion); err != nil {
+		if err := h.Replace(h.Config.Limits, h.Config.LimitsVersion, h.Config.Discard...); err != nil {
 			s.t.Fatal(err)
 		}
 	}
