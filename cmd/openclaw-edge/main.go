@@ -16,7 +16,6 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/cmd/openclaw-edge/exporter"
-	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
 	"github.com/openclaw/edge/node/config"
 )
 
@@ -84,8 +83,12 @@ openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946
 type checkCmd struct {
 	File    string `arg:"" or:"config" help:"Config file to validate (default: that of --config)."`
 	Strict  bool   `help:"Has no effect: every invalid or empty value is an error."`
-	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about lower limits, skipped quotas, and changes that reset or orphan customer data."`
+	Against string `placeholder:"OLD" help:"Show the effect of the edit. OLD is an earlier config file, or a running node: a URL, HOST:PORT, or auto for the one on this machine."`
 	Peers   bool   `help:"Also connect to each address in gossip.join, and say whether it accepts the file's gossip keys. That does not change the exit code."`
+	Timeout string `placeholder:"10s" help:"Timeout for the node of --against (default: as long as it answers health checks)."`
+	TLSCA   string `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to trust for the node of --against (default: OPENCLAW_TLS_CA)."`
+	TLSCert string `name:"tls-cert" placeholder:"FILE" help:"Client certificate (PEM) for that node (default: OPENCLAW_TLS_CERT)."`
+	TLSKey  string `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) of the client certificate (default: OPENCLAW_TLS_KEY)."`
 	outputFlag
 }
 
@@ -93,14 +96,19 @@ func (*checkCmd) Help() string {
 	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
 The check fails whenever the start would, so give it the node's flags and environment variables, and the files that the config
 refers to. Variables may be in the file "environment" beside the config. It binds no port and resolves no name. Of the paths
-in flags, it reads only the data directory, which must not belong to another cluster.`
+in flags, it reads only the data directory, which must not belong to another cluster.
+
+With --against and a running node, it lists for each limit what changes, how many keys keep or lose their usage, credits and plans,
+and how many active keys would be denied at once. It fails if the cluster would reject the file. That changes nothing, and needs the
+operator token, from OPENCLAW_ADMIN_TOKEN or --data-dir. With an earlier file, it only warns of what customers may notice.`
 }
 
 func (*checkCmd) Examples() string {
 	return `openclaw-edge check edge.yaml
 openclaw-edge check new.yaml --against edge.yaml
+openclaw-edge check new.yaml --against https://edge-1.example:8080 --tls-ca ca.pem
 
-# Print "file", "valid", "warnings", and either "error" or "config".
+# Print "file", "valid", "warnings", either "error" or "config", and a node's "preview".
 openclaw-edge check edge.yaml -o json`
 }
 
@@ -203,8 +211,9 @@ func start(args []string) int {
 	return 0
 }
 
-// check validates a config file and the node's flags in args as a starting node does. It compares the file with against, if that is given.
-func (r *checkReport) check(args []string, file, against string) error {
+// check validates a config file and the node's flags in args as a starting node does. It compares the file with --against, if that is given.
+func (r *checkReport) check(args []string, command *checkCmd) error {
+	file := command.File
 	f, err := flagsBeside(file, args)
 	if err != nil {
 		return err
@@ -231,21 +240,13 @@ func (r *checkReport) check(args []string, file, against string) error {
 		return err
 	}
 	verdict := "valid"
-	if against != "" {
-		old, err := config.ReadLimits(against)
-		if err != nil && len(old) == 0 {
-			return fmt.Errorf("--against: %w", err)
-		}
+	if command.Against != "" {
+		warnings, err := r.compare(command, f, &c)
 		if err != nil {
-			r.warn(os.Stderr, against+": warning: has errors, so the comparison leaves out the values that cannot be read")
+			return err
 		}
-		warnings := append(config.DataWarnings(old, c.Limits), impact.Warnings(old, c.Limits)...)
-		for _, w := range warnings {
-			r.warn(stdout, fmt.Sprintf("%s: warning: %s", file, w))
-		}
-		r.warnOfOutdatedVersion(&c, against)
-		if len(warnings) > 0 {
-			verdict = "valid, with " + ctl.Plural(len(warnings), "warning") + " about customer data"
+		if warnings > 0 {
+			verdict = "valid, with " + ctl.Plural(warnings, "warning") + " about customer data"
 		}
 	}
 	limits, plans := 0, map[string]bool{}

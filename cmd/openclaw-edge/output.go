@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/keyprobe"
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/api"
 )
 
 // stdout is where the commands of this package print their results. A node's greeting bypasses it,
@@ -46,6 +47,8 @@ type checkReport struct {
 
 	Peers map[string]keyprobe.Result `json:"peers,omitempty"` // by address, with --peers
 
+	Preview *api.Preview `json:"preview,omitempty"` // with --against and a running node
+
 	asJSON bool
 }
 
@@ -57,7 +60,7 @@ type configSummary struct {
 
 func (c *checkCmd) run(args []string) error {
 	r := checkReport{File: c.File, Warnings: []string{}, asJSON: c.Output == "json"}
-	err := r.check(args, c.File, c.Against)
+	err := r.check(args, c)
 	if err == nil && c.Peers {
 		err = r.checkPeers(c.File)
 	}

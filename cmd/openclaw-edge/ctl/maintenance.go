@@ -109,7 +109,8 @@ func (*reloadCmd) Help() string {
 	return `If the limits in the file have a higher version than the cluster's, they become active on all nodes. If the file is invalid, nothing
 changes, and the error gives the line and column.
 
-A change that resets or orphans customer data prints a warning. To see these warnings beforehand, run "openclaw-edge check NEW --against OLD".`
+An edit that would destroy usage of a day or longer, top-ups, plans, blocks or overrides is rejected, even with --force, unless the
+file's list "discard" names the limit. To see an edit's effect beforehand, run "openclaw-edge check NEW --against auto".`
 }
 
 func (*reloadCmd) Examples() string {

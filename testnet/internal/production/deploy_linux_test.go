@@ -244,6 +244,20 @@ func TestDeploymentsMakeTheMachinesMatchTheDirectory(t *testing.T) {
 	}
 }
 
+func TestADeploymentShowsItsEffectAndDestroysDataOnlyByName(t *testing.T) {
+	o, finish := newOperator(t, 1)
+	o.Await("ssh " + nearest + " openclaw-edge take quota first")
+	finish()
+	o.edit("edge.yaml", "sed -i 's/^version: 1/version: 2/; s/name: quota,/name: renamed,/' $file")
+	o.Run("! production/deploy.sh", "limit quota: removed", "usage", "no machine was changed")
+	o.edit("edge.yaml", "echo 'discard: [quota]' >> $file")
+	o.Run("production/deploy.sh --check", "limit quota: removed", "limit renamed: added")
+	o.Run("! ssh " + nearest + " grep renamed /etc/openclaw-edge/edge.yaml")
+	o.Run("production/deploy.sh", "limit quota: removed")
+	o.version = 2
+	o.checkDeployed()
+}
+
 func TestAMissedGossipKeyIsReportedAndCaughtUp(t *testing.T) {
 	o, finish := newOperator(t, 1)
 	o.edit("gossip.key", keySteps[0])

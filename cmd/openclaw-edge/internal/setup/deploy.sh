@@ -3,8 +3,9 @@
 # then one at a time, and stops at the first failure. openclaw-edge init writes this script. It is
 # safe to repeat.
 #
-#   deploy.sh [--user NAME] [--skip HOST]... [--no-stop] [--overwrite | --force]
+#   deploy.sh [--check] [--user NAME] [--skip HOST]... [--no-stop] [--overwrite | --force]
 #
+#   --check       only check the files, and show their effect on the limits and their data
 #   --user NAME   log in as this user instead of root, and use sudo, which must ask for no password
 #   --skip HOST   leave a machine as it is
 #   --no-stop     keep removed nodes running, for callers that still use them
@@ -41,7 +42,7 @@ apply() {
 without() { for host in $2; do has "$1" "$host" || echo "$host"; done; }
 checksum() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
 
-user=root sudo= skipped= override= stops=yes
+user=root sudo= skipped= override= stops=yes applies=yes
 while [ $# -gt 0 ]; do
 	case $1 in
 	--user=* | --skip=*)
@@ -55,6 +56,7 @@ while [ $# -gt 0 ]; do
 		if [ "$1" = --user ]; then user=$2; else skipped="$skipped $(echo "$2" | tr A-Z, 'a-z ')"; fi
 		shift
 		;;
+	--check) applies= ;;
 	--no-stop) stops= ;;
 	--overwrite) override=${override:-overwrite} ;;
 	--force) override=force ;;
@@ -74,13 +76,19 @@ done
 nodes=$(without "$skipped" "$nodes")
 removed=$(for host in $(without "$skipped" "$removed"); do cmp -s "./$host/install.sh" "./$host/.stopped" || echo "$host"; done)
 
-failed=
+failed= effect= unknown=
 for host in $nodes; do
-	if said=$(run "$host" check 2>&1); then continue; fi
+	if said=$(run "$host" check 2>&1); then
+		effect=${effect:-$(printf '%s\n' "$said" | sed -n '/^Compared with /,$p')}
+		unknown=${unknown:-$(printf '%s\n' "$said" | sed -n '/: no preview of the edit/p')}
+		continue
+	fi
 	printf '== %s\n%s\n' "$host" "$said" >&2
 	failed="$failed $host"
 done
 [ -z "$failed" ] || fail "no machine was changed, because the check has failed on$failed. Correct that, and run it again"
+[ -z "$effect$unknown" ] || printf '== effect on the limits\n%s\n' "${effect:-$unknown}"
+[ "$applies" ] || exit 0
 
 # Removed nodes must meet their successors. Members that are not ready come next, because no other
 # one may restart without them.

@@ -5,7 +5,8 @@
 #   sh /etc/openclaw-edge/.new/install.sh check|start|reload|restart|stop [overwrite|force]
 #   sh /etc/prometheus/.new/install.sh alerts [overwrite|force]
 #
-# check only validates the files. start starts, reloads or restarts the node, whichever it needs.
+# check only validates the files, and shows their effect on the limits.
+# start starts, reloads or restarts the node, whichever it needs.
 # reload starts no node, restart always restarts it, and stop is for a removed one. overwrite also
 # replaces a file that was edited on this machine, and force overrides every check. Replaced files
 # are kept in .replaced.
@@ -90,6 +91,19 @@ check_origin() {
 check_files() {
 	(set +f && ln -s "$etc"/* . 2>/dev/null) || true # the files that stay
 	openclaw-edge check edge.yaml --data-dir /var/lib/openclaw-edge >/dev/null || refuse "this machine's openclaw-edge rejects the files."
+}
+
+# check_effect prints what the files would do to the cluster's limits and data. An earlier release
+# cannot tell, which must not hold up its upgrade.
+check_effect() {
+	[ "$running" ] && [ "$changes" ] && [ -z "$remaining" ] || return 0
+	if effect=$(openclaw-edge check edge.yaml --against auto 2>&1); then is_accepted=yes; else is_accepted=; fi
+	if ! printf '%s\n' "$effect" | sed -n '/^Compared with /,$p' | grep .; then
+		why=$(printf '%s\n' "$effect" | sed -n 's/^--against: .*auto: no such file.*/openclaw-edge is of an earlier release/p; s/^--against: //p')
+		say "no preview of the edit: $why"
+	elif [ -z "$is_accepted" ]; then
+		refuse "the cluster would reject edge.yaml. If its limits were edited on a node, merge those into the directory first."
+	fi
 }
 
 # New keys must not cost this node a peer, unless more peers accept them than the old ones. If no
@@ -288,6 +302,7 @@ check_origin
 
 if [ "$action" = check ]; then
 	check_files
+	check_effect
 	exit
 elif [ "$action" = alerts ]; then
 	install_files $changes

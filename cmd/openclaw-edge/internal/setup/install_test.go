@@ -24,7 +24,8 @@ var machinePrograms = map[string]string{
 		case $1 in enable | start | restart) ! grep -q broken $MACHINE/etc/environment $MACHINE/etc/edge.yaml && cp $MACHINE/etc/edge.yaml $MACHINE/running;; esac`,
 	"openclaw-edge": `case $1 in
 		health) test -e $MACHINE/running;;
-		check) if [ $2 = --peers ]; then cat $MACHINE/peers-$(case $3 in .*) echo new;; *) echo old;; esac); else ! grep -q unknown "$2"; fi;;
+		check) [ "$3" != --against ] || exec sh $MACHINE/against
+			if [ $2 = --peers ]; then cat $MACHINE/peers-$(case $3 in .*) echo new;; *) echo old;; esac); else ! grep -q unknown "$2"; fi;;
 		members | status) cat $MACHINE/$1;;
 		reload) echo reload >>$MACHINE/log
 			[ "$(grep ^trusted $MACHINE/running)" = "$(grep ^trusted $MACHINE/etc/edge.yaml)" ] || echo some changes need a restart;;
@@ -99,6 +100,22 @@ func started(t *testing.T) (*machine, Report) {
 	m, first := newMachine(t), create(t, Options{Nodes: three})
 	m.follow(first, "", "", "stop enable")
 	return m, first
+}
+
+func TestACheckShowsTheEffectOfAnEditAndStopsAtARejection(t *testing.T) {
+	m, _ := started(t)
+	edit(t, "a/edge.yaml", "version: 1", "version: 2")
+	run(t, Options{})
+	check := Report{Text: "rsync -c prod/a/* root@a:\nssh check\n"}
+
+	m.write("against", "echo 'Compared with version 1 on a:'; echo '  1 key loses credits'; exit 1")
+	m.follow(check, "", "1 key loses credits\n", "")
+	m.follow(check, "", "because the cluster would reject edge.yaml", "")
+	m.follow(check, "force", "", "")
+	m.write("against", "echo 'Compared with version 1 on a:'")
+	m.follow(check, "", "", "")
+	m.write("against", "echo '--against: open auto: no such file or directory' >&2; exit 1") // as 270fc67 does
+	m.follow(check, "", "", "")
 }
 
 func TestAFirstStartCanBeRepeatedButNotFromAnotherDirectory(t *testing.T) {
