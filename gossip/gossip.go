@@ -185,3 +185,23 @@ func (g *Gossip) changeRoster(change func(*protocol.Node, time.Time) error) erro
 
 // Stay keeps this node a member when it stops, as a crash does: the others expect it back.
 func (g *Gossip) Stay() { g.stays.Store(true) }
+
+// CatchUp asks a member for the changes that it has made so far, or with all, for all its items.
+// They have arrived when Member.CaughtUpTo is not before the result. It is for use within this module.
+func (g *Gossip) CatchUp(m Member, all bool) (asked time.Time) {
+	asked = time.Now().Add(1) // after a request that has been made at this instant
+	if r := g.runner.Load(); r != nil {
+		r.step(func(n *protocol.Node, now time.Time) {
+			asked = now.Add(1)
+			n.CatchUp(asked, m.Writer, all)
+		})
+	}
+	return asked
+}
+
+// NoteStopping calls [protocol.Node.NoteStopping]. It is for use within this module.
+func (g *Gossip) NoteStopping(writer uint64) {
+	if r := g.runner.Load(); r != nil {
+		r.step(func(n *protocol.Node, now time.Time) { n.NoteStopping(now, writer) })
+	}
+}

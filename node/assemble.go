@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/completeness"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
@@ -55,6 +56,7 @@ import (
 //	storage         snapshots of the data
 //	files           the saved clock, votes and limits
 //	membership      leaving and evicting
+//	completeness    whether an export has all data
 //	webhooks        usage events
 //	waits           queues for shared limits
 //	denials         who is denied
@@ -115,6 +117,10 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 		Gossip: n.gossip, Refill: n.refill, Limiter: n.Limiter, Strict: n.strict, Storage: n.storage, Log: n.log,
 	}
 	n.membership.SetVoters(cfg.WantedVoters())
+	n.completeness = &completeness.Service{
+		Settings: &n.cfg, Gossip: n.gossip, Refill: n.refill, Limiter: n.Limiter, Strict: n.strict, Storage: n.storage,
+		Status: n.life.status, CompleteFor: n.life.completeFor,
+	}
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 	n.denials = n.newDenials()
@@ -288,6 +294,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	maps.Copy(all, n.copier.Handlers())
 	maps.Copy(all, n.membership.Handlers())
+	maps.Copy(all, n.completeness.Handlers())
 	all[peerapi.MethodRelayCommit] = n.answerRelayCommit
 	all[peerapi.MethodAccounts] = n.answerAccounts
 	all[peerapi.MethodCommit] = n.committer.Receive

@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
@@ -43,7 +44,7 @@ const backupBatchSize = 256 << 10
 // writeBackup writes a backup of all data of this node to out. While packBackup runs, the node has
 // to track every change to a reservation, so packBackup must not wait for a slow client. Its
 // batches are queued in memory instead.
-func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
+func (n *Node) writeBackup(ctx context.Context, out io.Writer, gap lifecycle.Gap) error {
 	// A restore orders backups by their time, which advances only once per tick.
 	for range 3 {
 		if now := n.Now().UnixMilli(); n.lastBackup.Swap(now) != now {
@@ -51,8 +52,9 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 		}
 		time.Sleep(n.life.step())
 	}
+	lacks, _ := gap.Explain()
 	w, err := backup.NewWriter(out, backup.Header{
-		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings(), IsPartial: n.life.status().Gap().Exists(),
+		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings(), IsPartial: !gap.AllowsBackup(), Lacks: lacks,
 	})
 	if err != nil {
 		return err
@@ -119,7 +121,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 // restoreBackup merges a backup, and stores the result. Gossip then replicates the changes to the
 // peers. If it returns an error, the result is the zero value unless some data may have been merged.
 func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
-	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
+	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time, Lacks: h.Lacks}
 	if err := n.inspectBackup(batches, &done); err != nil {
 		return api.Restored{}, errcode.With(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 	}

@@ -26,6 +26,7 @@ func (n *Node) apiConfig() httpapi.Config {
 		Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens, Audit: n.audit,
 		Cluster: n.Cluster, Stats: n.shown, State: n.State,
 		Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused,
+		Gap: n.completeness.Gap, AcceptLoss: func() { n.storage.EndLoss("accepted by an operator") },
 		Snapshot: n.Snapshot, Backup: n.writeBackup, Uploads: private.Uploads{Room: n.memory.Room, ReadBackup: n.readBackup},
 	}
 }

@@ -211,19 +211,6 @@ func TestLoadingNodeStartsNoLockoutOrBan(t *testing.T) {
 	}
 }
 
-func TestPartialExportsNeedAParameter(t *testing.T) {
-	n := startHeld(t)
-	n.Limiter.Begin()
-	n.start.Set(startup.Data{Missing: "Redis has not been read"})
-	for _, path := range []string{"/-/usage?limit=api&", "/-/plans?", "/-/ratings?"} {
-		n.expect("GET "+path, "", "may be incomplete: Redis has not been read")
-		n.expect("GET "+path+"partial=true", "", "200 OK")
-		n.expect("GET "+path+"partial=maybe", "", "400 Bad")
-	}
-	n.expect("GET /-/backup", "", "200 OK")
-	n.expect("GET /-/backup", "", "Partial:[Redis has not been read]")
-}
-
 func TestRequiringReadinessAllocatesNothing(t *testing.T) {
 	n, at := fixture.Start(t, fixture.WithFile(t, fixture.WithTokens(t), "limits: [{name: api, capacity: 5, refill_rate: 1}]"), New)
 	heldNode{n, t, config.Addresses{HTTP: at.HTTPAddr}}.expect("POST /v1/take/api/a", "X-RateLimit-Require-Ready:1", "200 OK")

@@ -20,7 +20,7 @@ func (n *Node) forgotten() error {
 	}
 	file := n.cfg.DataFile
 	err := errors.Join(
-		renameAside(file("roster"), file("clock"), file("term"), file(storage.VotesFile)),
+		renameAside(file("roster"), file("clock"), file("term"), file(storage.VotesFile), file(storage.RecordFile)),
 		moveAside(file(logDir), raftlog.Files),
 		moveAside(file(storage.SnapshotDir), snapshotFiles),
 		moveAside(file(journalDir), durable.Files),

@@ -24,6 +24,8 @@ type lifeCycle struct {
 	mu        sync.Mutex // guards machine, and is held until a transition has been carried out and published
 	machine   lifecycle.Machine
 	published atomic.Pointer[lifecycle.Status]
+
+	completeAt atomic.Pointer[time.Time] // when Status.IsComplete became true
 }
 
 func newLifeCycle(n *Node) *lifeCycle {
@@ -56,6 +58,7 @@ func (c *lifeCycle) parts() []part {
 		{name: "webhooks", run: infallible(n.webhooks.Run), endsIn: lifecycle.Draining},
 		{name: "memory history", run: infallible(n.recallMemory), endsIn: lifecycle.Draining},
 		{name: "absences", run: infallible(n.membership.Run), endsIn: lifecycle.Draining},
+		{name: "repair", run: infallible(n.completeness.Run), endsIn: lifecycle.Draining},
 		{name: "JWT keys", run: infallible(n.tokens.Run), endsIn: lifecycle.Draining},
 		{name: "discard lists", run: infallible(limiter.AgreementOf(n.Limiter).TrackDiscards), endsIn: lifecycle.Draining},
 		{name: "config verdict", run: infallible(n.judge.Run), endsIn: lifecycle.Draining},

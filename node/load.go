@@ -34,6 +34,17 @@ func (c *lifeCycle) load(v *gossip.View) {
 	}
 	c.machine.Load(stored, c.peers(v))
 	c.publish()
+	if c.status().IsComplete() && c.completeAt.Load() == nil {
+		c.completeAt.Store(new(time.Now()))
+	}
+}
+
+// completeFor returns for how long this run has had a complete copy, or 0.
+func (c *lifeCycle) completeFor() time.Duration {
+	if at := c.completeAt.Load(); at != nil {
+		return time.Since(*at)
+	}
+	return 0
 }
 
 func (c *lifeCycle) isRestored() bool { return !c.node.storage.Restoring() && c.node.strict.Replayed() }
@@ -121,10 +132,15 @@ func (c *lifeCycle) tellCallers() {
 // reportedGap returns the gap that operators are warned of. Until the start has ended, they are
 // told its progress instead.
 func (c *lifeCycle) reportedGap() lifecycle.Gap {
-	if s := c.status(); s.CaughtUp() {
-		return s.Gap()
+	s := c.status()
+	if !s.CaughtUp() {
+		return lifecycle.Gap{}
 	}
-	return lifecycle.Gap{}
+	gap := s.Gap()
+	if !c.node.storage.LostAt().IsZero() {
+		gap.Damaged = c.node.cfg.Node
+	}
+	return gap
 }
 
 // isReceiving reports whether a peer is delivering what the node lacks, or what it has missed while

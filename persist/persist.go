@@ -139,6 +139,7 @@ type StoreStats struct {
 	Written      uint64 // values
 	WrittenBytes uint64
 	Deleted      uint64 // values
+	Joined       uint64 // values of other runs that were read and merged
 	Failing      bool   // the last write or the last other call has failed
 	Error        string // of that call; "" unless Failing
 	Load         Load

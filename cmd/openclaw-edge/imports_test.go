@@ -47,6 +47,7 @@ var layers = map[string][]string{
 
 	"node/internal/diagnostics/findings": {"node/internal/settings/expiry", "gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
 	"node/internal/server":               {"node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/listen", "node/redis", "persist/datafile", "node/internal/diagnostics/...", "node/internal/settings/...", "node/internal/support/...", "node/internal/storage", "node/internal/strict"},
+	"node/internal/completeness":         {"gossip/...", "node/config", "node/limiter", "node/refill", "node/internal/lifecycle", "node/internal/peerapi", "node/internal/storage", "node/internal/strict"},
 	"node/internal/compact":              {},
 	"node/internal/estimate":             {},
 	"node/internal/lifecycle":            {"gossip/protocol", "node/api"},

@@ -27,6 +27,7 @@ func (n *Node) scheduleAudit() {
 // auditSoon moves the next audit to within four leases. It is called when this node's items may
 // differ from those of its peers.
 func (n *Node) auditSoon() {
+	n.doubtAll()
 	if at := n.now.Add(3*n.cfg.Lease + n.jitter(n.cfg.Lease)); at.Before(n.audit.next) {
 		n.audit.next = at
 	}

@@ -43,6 +43,7 @@
 //	inflight, window, peer, serve           what a peer lacks, and what is on its way
 //	send, relay, heartbeat, flush           frames to peers: rules 1 to 3
 //	digests, audit, sync                    rules 4 and 5
+//	catchup                                 proving that this node has a peer's changes
 //	members, nonvoter                       which nodes are members
 //	load, progress                          what a node without data waits for
 //	receive, view, node                     frames from peers, and time

@@ -55,6 +55,7 @@ const (
 	kindAuditDigests
 	kindAuditWanted
 	kindStores
+	kindHandover
 )
 
 // head is a frame without its sections.
@@ -85,6 +86,7 @@ type frame struct {
 	auditDigests *auditMessage
 	auditWanted  *auditMessage
 	stores       *storeReport
+	isHandover   bool
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -190,6 +192,8 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditWanted = r.auditDigests()
 	case kindStores:
 		f.stores = r.storeReport()
+	case kindHandover:
+		f.isHandover = true
 	default: // skip kindAuditDiff, and sections that a later version has added
 		r.b = nil
 	}

@@ -61,6 +61,9 @@ func encode(f *frame) []byte {
 	if f.stores != nil {
 		b = appendSection(b, kindStores, f.stores.encode())
 	}
+	if f.isHandover {
+		b = appendSection(b, kindHandover, nil)
+	}
 	return appendChecksum(b)
 }
 
@@ -155,7 +158,7 @@ func TestUnknownSectionsAreSkipped(t *testing.T) {
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))
 	b = appendSection(b, kindAuditDiff, []byte("ranges"))
 	b = appendSection(b, kindAuditReply, []byte("yours"))
-	b = appendSection(b, kindStores+1, []byte("something new"))
+	b = appendSection(b, kindHandover+1, []byte("something new"))
 	f, err := decodeFrame(appendChecksum(b))
 	if err != nil || len(f.items) != 1 || string(f.auditReply) != "yours" {
 		t.Errorf("%+v, %v", f, err)

@@ -36,7 +36,7 @@ func (n *Node) heartbeatEvery(p *peer) time.Duration {
 func (n *Node) isInStep(p *peer) bool {
 	settled := n.phase == Synced && n.leaveAt.IsZero()
 	sameRoster := p.rosterHash == n.rosterHash && p.sentRoster == n.rosterHash
-	syncing := p.syncing || p.syncRequest != 0
+	syncing := p.syncing || p.syncRequest != 0 || p.catchUp.request != 0
 	if !settled || !sameRoster || syncing || p.awaitsAck {
 		return false
 	}

@@ -66,6 +66,7 @@ func (n *Node) updatePeers() {
 			syncDue := p != nil && p.syncDue
 			p = n.newPeer(e)
 			p.syncDue = syncDue
+			p.catchUp.needsAll = p.mayVote()
 		}
 		p.Entry, p.index = e, i
 		n.byName[e.Node] = p
@@ -74,6 +75,11 @@ func (n *Node) updatePeers() {
 	for _, p := range n.peers {
 		if old[p.Node] != p {
 			n.queueForNewPeer(p, old)
+		}
+	}
+	for name, p := range old {
+		if n.byName[name] != p && !p.catchUp.HasHandedOver {
+			n.doubtAll()
 		}
 	}
 }
@@ -87,6 +93,7 @@ func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		q := others[name]
+		p.mayLackMore = p.mayLackMore || !q.scanSince.IsZero() || !q.droppedSince.IsZero()
 		for _, waiting := range [...]*queue{&q.fresh, &q.backlog, &q.large} {
 			p.backlog.add(waiting.ids, n.now)
 		}
@@ -238,9 +245,9 @@ func (n *Node) Done() (done bool, err error) { return n.left || n.err != nil, n.
 func (n *Node) tickLeave() {
 	flushed := n.flushed() || n.now.Sub(n.leaveAt) > flushTimeout
 	switch {
-	case n.phase == Joining || n.announced == leaveAnnounced || flushed && n.stay:
+	case n.phase == Joining || n.announced == leaveAnnounced:
 		n.left = true
-	case n.announced > 0:
+	case n.announced > 0 || flushed && n.stay:
 		n.announced++
 	case flushed:
 		me := n.roster[n.cfg.Node]

@@ -83,7 +83,7 @@ type Node struct {
 
 	leaveAt   time.Time // when Leave was called; zero if it was not
 	stay      bool
-	announced int // rounds in which the node has announced that it left
+	announced int // rounds in which the node has announced that it left, or has handed over
 	left      bool
 
 	itemSize float64  // average size of a packed item, in bytes
@@ -119,6 +119,7 @@ func (n *Node) Tick(now time.Time) {
 		idle := n.isIdle()
 		for _, p := range n.peers {
 			n.countItems(p)
+			n.tickCatchUp(p)
 			if p.more || !now.Before(p.next) && !n.skipsRound(p, idle) {
 				n.sendRound(p)
 			}

@@ -43,6 +43,8 @@ type peer struct {
 	holdsSince   time.Time      // when report.holds last changed
 	fetched      uint64         // the most items that a sync from it has delivered since the last one that finished
 
+	catchUp catchUp
+
 	provenAt time.Time // send time of our newest frame that the peer has acknowledged
 	rtt      time.Duration
 	minRTT   time.Duration
@@ -58,6 +60,7 @@ type peer struct {
 	scanCursor   uint64           // cursor for State.Scan
 	serving      serving
 	droppedSince time.Time // the oldest change that was dropped during the peer's sync, after which all items are queued again; or zero
+	mayLackMore  bool      // when the peer appeared, a scan for another one was running, whose changes it could not inherit
 	window       window
 	seq          uint64      // sequence number of our newest frame to the peer
 	inFlight     []sentFrame // frames that the peer has not acknowledged yet
@@ -100,7 +103,7 @@ func (p *peer) queueAll(now time.Time) {
 	p.serving = serving{since: now, advancedAt: now}
 	underWay := p.owed() // the sync waits for these items too
 	p.serving.scanned, p.serving.total = underWay, underWay
-	p.droppedSince = time.Time{}
+	p.droppedSince, p.mayLackMore = time.Time{}, false
 }
 
 // queued returns the number of items in p's queues.

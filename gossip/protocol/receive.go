@@ -27,6 +27,7 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 			return
 		}
 	}
+	p.catchUp.HasHandedOver = p.catchUp.HasHandedOver || f.isHandover
 	if f.roster != nil {
 		n.merge(f.roster)
 		if n.byName[p.Node] != p || n.err != nil {
@@ -48,8 +49,10 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 		n.updatePeer(p, f)
 		p.acknowledged(&f.head, arrived, now)
 	}
-	p.awaitsAck = p.awaitsAck || len(f.items) > 0 || f.flags&flagStream != 0 || f.seq != p.received.newest+1
+	isHeartbeat := len(f.items) == 0 && f.flags&flagStream == 0 && f.seq == p.received.newest+1
+	p.awaitsAck = p.awaitsAck || !isHeartbeat
 	p.received.add(f.seq)
+	n.noteQuiet(p, isHeartbeat)
 	n.receiveSections(p, f)
 }
 
@@ -102,11 +105,13 @@ func (n *Node) updatePeer(p *peer, f *frame) {
 	p.founders = f.founders
 	if f.flags&flagStream == 0 { // streams carry neither requests nor reports
 		p.syncing = f.syncRequest != 0
+		old := p.report
 		n.noteReport(p, f)
+		n.noteProgress(p, old)
 	}
 	if f.syncRequest != 0 && f.syncRequest != p.syncID {
 		p.syncID, p.syncSince = f.syncRequest, n.now
-		p.queueAll(n.now)
+		n.serveSync(p)
 	}
 	if p.rosterHash == n.rosterHash { // with a different roster, the bits would refer to other members
 		n.updateHears(p, f.hears)
@@ -116,6 +121,7 @@ func (n *Node) updatePeer(p *peer, f *frame) {
 func (n *Node) receiveSections(p *peer, f *frame) {
 	if f.syncDone != 0 {
 		n.syncDone(p, f.syncDone)
+		n.catchUpDone(p, f)
 	}
 	for _, items := range f.items {
 		n.receiveItems(p, f, items)

@@ -9,6 +9,7 @@ import (
 // roster.go, the report in progress.go, and the stores in stores.go. Items run to the end of the body.
 //
 //	sync request, sync done   id (8)
+//	handover                  nothing
 //	items                     items
 //	audit sums                id (8), point, n × sum (8)        checksums of all ranges, as of point
 //	audit reply               items                             the items that are wanted

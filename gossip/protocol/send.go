@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"encoding/binary"
 	"log/slog"
 	"slices"
@@ -76,6 +77,9 @@ func (n *Node) sendRound(p *peer) {
 	p.sentRoster = n.rosterHash
 	p.awaitsAck = false
 	d := n.newFrame(p, 0, maxPacket)
+	if n.hasHandedOver(p) {
+		d.report = appendSection(d.report, kindHandover, nil)
+	}
 	n.addRoster(p, d)
 	d.addSyncRequest(p)
 	if p.syncServed() && !n.awaitsVersion(p) {
@@ -96,8 +100,8 @@ func (n *Node) sendRound(p *peer) {
 // treats a frame without the request as the end of the sync, and would then never report the sync
 // as done.
 func (d *draft) addSyncRequest(p *peer) {
-	if p.syncRequest != 0 {
-		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, p.syncRequest))
+	if id := cmp.Or(p.syncRequest, p.catchUp.request); id != 0 {
+		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, id))
 	}
 }
 

@@ -194,6 +194,7 @@ func (n *Node) requestSync(p *peer) {
 	}
 	s.askedAt[p.Node] = n.now
 	n.abandonSync()
+	p.abandonCatchUp()
 	s.peer = p
 	s.offered, s.worth = p.founders, p.report.holds
 	s.itemsAt = n.now

@@ -63,6 +63,7 @@ type Member struct {
 	NonVoter           bool          // this run of the member never votes
 	MayReturn          bool          // it is a former member, and has not been expired
 	IsSyncing          bool          // this node is sending it all items, and that advances. Lag counts from the start of that
+	CatchUp
 }
 
 // View returns what this node knows as of its last call.
@@ -75,6 +76,7 @@ func (n *Node) View() *View {
 			NonVoter: isNonVoter(e.Node, e.Writer), MayReturn: e.mayReturn()}
 		if p := n.byName[e.Node]; p != nil {
 			m.ProvenAt = p.provenAt
+			m.CatchUp = p.catchUp.CatchUp
 			m.HeardAt = p.heardAt
 			m.RTT = p.rtt
 			m.Skew = p.skew - n.cfg.WallAhead

@@ -31,4 +31,5 @@ type Restored struct {
 
 	Dropped       int      `json:"dropped"`                  // the number of items that the node discarded during the restore, for example at max_buckets
 	UnknownLimits []string `json:"unknown_limits,omitempty"` // the limits, and plans as "plan NAME", whose data the config leaves without effect
+	Lacks         string   `json:"lacks,omitempty"`          // what the node that made the backup lacked
 }

@@ -122,6 +122,15 @@ const snapshotTimeout = 20 * time.Second
 
 // snapshot is POST /-/snapshot: a round now. 200 means that everything up to the request is stored.
 func (s *API) snapshot(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+	if r.URL.Query().Has("accept_loss") {
+		accepts, _, err := readBool(r, "accept_loss")
+		if err != nil {
+			return 0, err
+		}
+		if accepts {
+			s.AcceptLoss()
+		}
+	}
 	timeout := snapshotTimeout
 	if ms, err := strconv.ParseInt(r.Header.Get(timeoutHeader), 10, 64); err == nil {
 		timeout = max(timeout, time.Duration(min(max(ms, 0), math.MaxInt32))*time.Millisecond)

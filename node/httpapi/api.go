@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/support/startup"
@@ -85,9 +86,14 @@ type Config struct {
 	Forget      func(node string, force bool) error
 	PauseRefill func(bool)
 	Snapshot    func(context.Context) error
-	Backup      func(context.Context, io.Writer) error
+	Backup      func(context.Context, io.Writer, lifecycle.Gap) error
 	Restore     func(ctx context.Context, file []byte) (api.Restored, error)
 	Reload      func(force bool) (api.Reloaded, error)
+
+	// Gap catches up with the cluster, and returns what an export would still lack. isStrict says
+	// that it needs the decisions of strict limits. If it is nil, an export lacks nothing.
+	Gap        func(ctx context.Context, isStrict bool) lifecycle.Gap
+	AcceptLoss func() // ends lifecycle.Gap.Damaged for this node
 
 	ForgetWarning func(node string) string // what Forget can lose now, or ""; optional
 

@@ -11,21 +11,29 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
+	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // backup handles GET /-/backup.
-func (s *API) backup(t *transfer) (int, error) {
+func (s *API) backup(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	r, gap, err := s.requireData(w, r)
+	if err != nil {
+		return 0, err
+	}
+	return s.bulk(func(t *transfer) (int, error) { return s.sendBackup(t, gap) })(w, r, rest)
+}
+
+func (s *API) sendBackup(t *transfer, gap lifecycle.Gap) (int, error) {
 	t.w.Header().Set("Content-Type", "application/octet-stream")
 	t.w.Header().Set("Cache-Control", "no-store")
-	s.warnIfPartial(t.w) // it may be the last copy, so it does not fail
 	if t.r.Method == http.MethodHead {
 		return http.StatusOK, nil
 	}
 	_ = t.conn.Flush() // the first batch may take a while
-	if err := s.Backup(t.r.Context(), t); err != nil {
+	if err := s.Backup(t.r.Context(), t, gap); err != nil {
 		// The status has already been sent. A deadline in the past aborts the response, so that no
 		// client mistakes it for a complete backup.
 		_ = t.conn.SetWriteDeadline(clockZero)

@@ -1224,7 +1224,7 @@ paths:
       tags: [ratings]
       security: *operator
       parameters:
-        - &partial {name: partial, in: query, schema: *boolean, description: "Export data that is known to be incomplete, instead of returning 503. The response header X-RateLimit-Partial has the reason."}
+        - &partial {name: partial, in: query, schema: *boolean, description: "The node first catches up with the other members, and returns 503 if it may still lack data. With partial, it returns what it has. The response header X-RateLimit-Partial has the reason."}
       responses: {"200": {description: "The columns subject, up and down, sorted by subject.", content: {text/csv: {}}}, default: *error}
     post:
       operationId: importRatings
@@ -1319,7 +1319,7 @@ paths:
       description: |-
         Each page has up to 10,000 rows in `usage`, and the last page also lists customers who have only a top-up. While a response
         has a `next` field, repeat the request to the same node with `&from=NEXT`, even if the page was empty. A cursor returns 409 on another node, after a restart,
-        or after the window has ended. With `strict_unavailable`, the node reaches no leader, and the usage may be out of date.
+        or after the window has ended. With `strict_unavailable`, the node reaches no leader; a first page then needs `partial`.
         The command line asks for the same page as a stream in Go's gob encoding, with `Accept: application/x-gob`. Other clients should use JSON: a node may ignore that header.
       tags: [customers]
       security: *operator
@@ -1333,7 +1333,9 @@ paths:
       summary: Download a backup
       tags: [operations]
       security: *operator
-      responses: {"200": {description: "The backup file. If the data is known to be incomplete, the header X-RateLimit-Partial has the reason.", content: {application/octet-stream: {}}}, default: *error}
+      description: A majority of the voters is enough.
+      parameters: [*partial]
+      responses: {"200": {description: "The backup file. If it may lack data, the header X-RateLimit-Partial has the reason.", content: {application/octet-stream: {}}}, default: *error}
   /-/restore:
     post:
       operationId: restore
@@ -1355,7 +1357,7 @@ paths:
               schema:
                 type: object
                 required: [cluster, node, time, buckets, stored, dropped]
-                properties: {cluster: *string, node: *string, time: *time, buckets: *integer, stored: *boolean, dropped: *integer, unknown_limits: *strings}
+                properties: {cluster: *string, node: *string, time: *time, buckets: *integer, stored: *boolean, dropped: *integer, unknown_limits: *strings, lacks: {type: string, description: What the node that made the backup lacked.}}
         default: *error
   /-/reload:
     post:
@@ -1442,7 +1444,9 @@ paths:
       summary: Save a snapshot now
       tags: [operations]
       security: *operator
-      parameters: [{name: X-RateLimit-Timeout, in: header, description: "The milliseconds that the snapshot may take, if more than 20,000.", schema: *integer}]
+      parameters:
+        - {name: X-RateLimit-Timeout, in: header, description: "The milliseconds that the snapshot may take, if more than 20,000.", schema: *integer}
+        - {name: accept_loss, in: query, description: "Give up the data of this node's damaged or missing files, so that exports succeed without it.", schema: *boolean}
       responses:
         "200":
           description: Everything before this request is stored.

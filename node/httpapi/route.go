@@ -114,9 +114,9 @@ func (s *API) buildRoutes() {
 		{"POST", "/-/preview", access.Operator, s.preview},
 		{"POST", "/-/refill", access.Operator, withQuery(s.refill, "paused")},
 		{"POST", "/-/failover", access.Operator, s.failover},
-		{"POST", "/-/snapshot", access.Operator, withQuery(s.snapshot)},
+		{"POST", "/-/snapshot", access.Operator, withQuery(s.snapshot, "accept_loss")},
 		{"GET", "/-/usage", access.Operator, s.complete(s.exportUsage)},
-		{"GET", "/-/backup", access.Operator, s.bulk(s.backup)},
+		{"GET", "/-/backup", access.Operator, s.backup},
 		{"POST", "/-/restore", access.Operator, s.restore},
 	} {
 		i := slices.IndexFunc(s.routes, func(r *route) bool { return r.pattern == it.pattern })

@@ -267,6 +267,9 @@ func (m *Manager) join(r role, v persist.Value, l link) {
 		m.log.Warn("persist: skipped an unusable segment", "store", t.store.Name(), "key", v.Key,
 			"bytes", len(v.Data), "reason", reason, "error", err)
 		m.cfg.SetAside(v.Key, v.Data, err)
+		if isOurs := reason != "key" && reason != "cluster"; isOurs && !t.wasRead && m.cfg.Unusable != nil {
+			m.cfg.Unusable(m.isLocal(r), v)
+		}
 		m.updateStats(func(st *persist.Stats) {
 			st.SetAside[reason]++
 			st.Restored.SetAside++
@@ -313,6 +316,7 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 func (m *Manager) countJoined(r role, s *segment.Segment, bytes int, first bool) {
 	var found persist.Restored
 	m.updateStats(func(st *persist.Stats) {
+		m.targets[r].stats.Joined++
 		f := &st.Restored
 		f.Values++
 		if first {

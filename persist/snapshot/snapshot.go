@@ -92,7 +92,11 @@ type Config struct {
 	// Missing, if not nil, is called once for each value that a store lacks, although a delta in it
 	// shows that the value was written.
 	Missing func(store, what string)
-	Logger  *slog.Logger
+
+	// Unusable, if not nil, is called for each value of this cluster whose data the first reading
+	// of a store has to skip.
+	Unusable func(isLocal bool, v persist.Value)
+	Logger   *slog.Logger
 }
 
 // Manager saves a State in up to three stores, and restores it. It is safe for concurrent use.

@@ -25,8 +25,9 @@ plans:
 `
 
 // Exports fail, lockouts are provisional and data_incomplete is reported under one condition, which
-// ends only when the missing source has been read. An export that succeeds has all that was written
-// before its node started. Once the faults are repaired, every node is complete without an operator.
+// ends only when the missing source has been read. A node without that condition has all that was
+// written before it started, and an export that succeeds has everything. Once the faults are
+// repaired, every node exports without an operator.
 func TestIncompleteHasOneMeaning(t *testing.T) {
 	seeds.Run(t, 50, func(t *testing.T, seed uint64) {
 		playSources(t, seed, func(s *sources) {
@@ -211,7 +212,7 @@ func (s *sources) loseOneDisk() {
 	s.start(m)
 }
 
-// restartAll restarts the voters on their disks. If those are complete, they need no store.
+// restartAll restarts the voters on their disks. If those are complete, only exports need a store.
 func (s *sources) restartAll() {
 	isComplete := !slices.ContainsFunc(s.members, func(m *sim.Machine) bool { return !s.hasSaved(m, s.Now()) })
 	s.stop(s.members...)
@@ -222,7 +223,7 @@ func (s *sources) restartAll() {
 	s.watch(oneOf[time.Duration](s.strictCluster, 0, 5) * time.Second)
 	s.start(s.inRandomOrder()...)
 	if isComplete {
-		s.awaitExports(s.members, 20*time.Second)
+		s.await(s.isComplete, s.members, 20*time.Second)
 	}
 }
 

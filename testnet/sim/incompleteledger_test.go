@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -73,32 +74,47 @@ func (s *sources) rows(m *sim.Machine) string {
 	return s.operator(m, "GET", "/-/usage?limit=quota&partial=true", "").Body.String()
 }
 
-// isComplete asks a node for an export, and checks it and the node's findings against the ledger.
+// isComplete reports whether a node has read all its sources. Its export may still lack the latest
+// changes of a member, or a store for which its disk stands in.
 func (s *sources) isComplete(m *sim.Machine) bool {
+	isComplete, _ := s.checkExport(m)
+	return isComplete
+}
+
+func (s *sources) exportsAll(m *sim.Machine) bool {
+	_, exports := s.checkExport(m)
+	return exports
+}
+
+// checkExport asks a node for an export, and checks it and the node's findings against the ledger.
+func (s *sources) checkExport(m *sim.Machine) (isComplete, exports bool) {
 	synctest.Wait()
-	cluster := s.operator(m, "GET", "/v1/cluster", "").Body.String()
+	findings := func() string { return s.operator(m, "GET", "/v1/cluster", "").Body.String() }
+	cluster := findings()
 	isReported := strings.Contains(cluster, `"data_incomplete"`)
 	isReady, _ := m.Node.Ready()
 	asked := s.Now()
-	w := s.operator(m, "GET", "/-/usage?limit=quota", "")
-	exports := w.Code == http.StatusOK
-	isUnexplained := isReady && !isReported && !exports
-	if s.Now() == asked && (isReported && exports || isUnexplained) { // a loading node delays its response
-		s.t.Fatalf("two meanings: at %v, the export of %s returns %d %s; its findings: %s", s.Now(), m.Name, w.Code, w.Body, cluster)
+	w := s.operator(m, "GET", "/-/usage?limit=quota&partial=true", "")
+	lacks := strings.Join(map[string][]string(w.Header())[api.HeaderPartial], "")
+	exports = w.Code == http.StatusOK && lacks == ""
+	if isReported && exports && s.Now() == asked { // a loading node delays its response
+		s.t.Fatalf("two meanings: at %v, %s exports %s; its findings: %s", s.Now(), m.Name, w.Body, cluster)
 	}
-	if !exports {
-		return false
+	hasNoFinding := !isReported && !strings.Contains(findings(), `"data_incomplete"`)
+	hasLoaded := w.Code == http.StatusOK && (isReady || strings.Contains(lacks, "latest changes"))
+	if isComplete = exports || hasNoFinding && hasLoaded; !isComplete {
+		return false, false
 	}
 	if s.completedAt[m] == 0 {
 		s.completedAt[m] = s.Now()
 	}
 	for _, e := range s.entries {
-		has := hasCustomer(w.Body.String(), e.key)
-		if !has && e.at <= s.startedAt[m] && !e.isLost && !e.isOutvoted {
-			s.t.Fatalf("partial export: at %v, %s exports without %s: %s", s.Now(), m.Name, e.key, w.Body)
+		isDue := (exports || e.at <= s.startedAt[m]) && !e.isLost && !e.isOutvoted
+		if isDue && !hasCustomer(w.Body.String(), e.key) {
+			s.t.Fatalf("partial export: at %v, %s exports without %s, and lacks %q: %s", s.Now(), m.Name, e.key, lacks, w.Body)
 		}
 	}
-	return true
+	return true, exports
 }
 
 // watch lets time pass, and checks every running node once a second.
@@ -111,9 +127,13 @@ func (s *sources) watch(d time.Duration) {
 }
 
 func (s *sources) awaitExports(machines []*sim.Machine, within time.Duration) {
+	s.await(s.exportsAll, machines, within)
+}
+
+func (s *sources) await(holds func(*sim.Machine) bool, machines []*sim.Machine, within time.Duration) {
 	deadline := s.Now() + within
 	for _, m := range machines {
-		for !s.isComplete(m) {
+		for !holds(m) {
 			if s.Now() > deadline {
 				s.t.Fatalf("no export: at %v, %s returns %s", s.Now(), m.Name, s.operator(m, "GET", "/-/usage?limit=quota", "").Body)
 			}

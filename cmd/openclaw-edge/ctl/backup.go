@@ -25,7 +25,7 @@ import (
 type backupCmd struct {
 	File string `arg:"" help:"File to write, or - for standard output. An existing file is replaced only when the backup is complete."`
 
-	Partial bool `help:"Replace an existing file even if the node knows that its data is incomplete."`
+	Partial bool `help:"Back up even if the node lacks a majority of the voters, a store or a damaged file."`
 }
 
 func (*backupCmd) Help() string {
@@ -33,7 +33,7 @@ func (*backupCmd) Help() string {
 data of the whole cluster, and keeps serving requests during the backup. The file identifies your customers, so it is
 created with mode 0600.
 
-If the node knows that its data is incomplete, the command warns, and fails rather than replace an earlier file.
+The node first catches up with the other members. A majority is enough: the command and the file then name those that it lacks.
 
 With -, messages and the result of -o json go to standard error. Check the exit code: it is 1 if the output is incomplete.`
 }
@@ -46,29 +46,33 @@ openclaw-edge backup - > edge.backup`
 func (c *backupCmd) Run(s *session) error {
 	write, where := c.writeFile, c.File
 	if c.File == "-" {
-		write, where = streamBackup, "standard output"
+		write, where = c.stream, "standard output"
 	}
 	size, err := write(s)
 	if err != nil {
 		return err
 	}
 	if s.json {
-		return json.NewEncoder(s.out).Encode(map[string]any{"file": c.File, "bytes": size})
+		result := map[string]any{"file": c.File, "bytes": size}
+		if s.lacks != "" {
+			result["lacks"] = s.lacks
+		}
+		return json.NewEncoder(s.out).Encode(result)
 	}
 	s.say("backed up to %s: %s", where, fileSize(size))
 	return nil
 }
 
-// streamBackup writes a backup to standard output, and redirects all other output of the session to
+// stream writes a backup to standard output, and redirects all other output of the session to
 // standard error.
-func streamBackup(s *session) (int64, error) {
+func (c *backupCmd) stream(s *session) (int64, error) {
 	out := s.out
 	s.out = s.errs
 	if isTerminal(out) {
 		return 0, usageError{errors.New("a backup is binary, and standard output is a terminal; redirect it to a file, and omit -t from kubectl exec or docker exec")}
 	}
 	signal.Ignore(syscall.SIGPIPE) // a closed pipe would end the process without a message
-	size, err := s.downloadBackup(out)
+	size, err := c.download(s, out)
 	if err != nil {
 		return 0, fmt.Errorf("the backup on standard output is incomplete: %w", err)
 	}
@@ -87,11 +91,8 @@ func (c *backupCmd) writeFile(s *session) (int64, error) {
 		return 0, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
 	}
 	defer os.Remove(tmp.Name())
-	size, err := s.downloadBackup(tmp)
+	size, err := c.download(s, tmp)
 	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = c.checkReplacing(s)
-	}
-	if err == nil {
 		err = os.Rename(tmp.Name(), c.File)
 	}
 	if err != nil {
@@ -103,19 +104,15 @@ func (c *backupCmd) writeFile(s *session) (int64, error) {
 	return size, nil
 }
 
-// checkReplacing returns an error if a backup that may lack data would replace a file that may have it.
-func (c *backupCmd) checkReplacing(s *session) error {
-	if info, err := os.Stat(c.File); s.isPartial && !c.Partial && err == nil && info.Size() > 0 {
-		return errors.New("the existing file may have data that this node lacks; use another node or another file name, or replace it anyway with --partial")
-	}
-	return nil
-}
-
-// downloadBackup writes a backup to out, and verifies it on the way. It syncs a regular file,
+// download writes a backup to out, and verifies it on the way. It syncs a regular file,
 // because some file systems report a full disk only then.
-func (s *session) downloadBackup(out io.Writer) (int64, error) {
+func (c *backupCmd) download(s *session, out io.Writer) (int64, error) {
+	path := "/-/backup"
+	if c.Partial {
+		path += "?partial=true"
+	}
 	sum := newChecksum()
-	size, err := s.download("/-/backup", io.MultiWriter(out, sum))
+	size, err := s.download(path, io.MultiWriter(out, sum))
 	if err != nil {
 		return 0, err
 	}
@@ -235,6 +232,9 @@ func (c *restoreCmd) Run(s *session) error {
 	}
 	s.say("restored the backup of cluster %s from %s, with %s; %s",
 		name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
+	if got.Lacks != "" {
+		s.warn("the backup may be incomplete; %s noted in it: %s", name(got.Node), got.Lacks)
+	}
 	var unknown, dropped error
 	if len(got.UnknownLimits) > 0 {
 		unknown = fmt.Errorf("the backup contains limits that are not in the config, or have another window or key there: %s\n"+

@@ -71,7 +71,9 @@ func (c *failoverCmd) Run(s *session) error {
 	return nil
 }
 
-type snapshotCmd struct{}
+type snapshotCmd struct {
+	AcceptLoss bool `help:"Give up the data of this node's damaged or missing files, so that exports succeed without it."`
+}
 
 func (*snapshotCmd) Help() string {
 	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.
@@ -83,7 +85,7 @@ func (*snapshotCmd) Examples() string {
 	return `openclaw-edge snapshot`
 }
 
-func (*snapshotCmd) Run(s *session) error {
+func (c *snapshotCmd) Run(s *session) error {
 	var body struct {
 		Store api.StoreState `json:"store"`
 	}
@@ -93,7 +95,11 @@ func (*snapshotCmd) Run(s *session) error {
 	}
 	header := http.Header{}
 	header.Set(api.HeaderTimeout, strconv.FormatInt(timeout.Milliseconds(), 10))
-	status, response, err := do(request{method: "POST", path: "/-/snapshot", header: header})
+	path := "/-/snapshot"
+	if c.AcceptLoss {
+		path += "?accept_loss=true"
+	}
+	status, response, err := do(request{method: "POST", path: path, header: header})
 	if _, err := s.decode(status, response, err, &body); err != nil {
 		return err
 	}

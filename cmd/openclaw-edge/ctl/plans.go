@@ -222,7 +222,7 @@ func (c *planShowCmd) Run(s *session) error { return c.put(s, "GET", nil) }
 
 type planListCmd struct {
 	Orphaned bool `help:"List only entries whose key, plan, limit or prefix length is no longer in the config. Remove them with \"openclaw-edge plan clear\"."`
-	Partial  bool `help:"List even if the node knows that its data is incomplete."`
+	Partial  bool `help:"List even if the node may lack data, such as that of an unreachable member."`
 }
 
 func (*planListCmd) Examples() string {
@@ -245,6 +245,7 @@ func (c *planListCmd) Run(s *session) error {
 	var asCSV plan.CSVEncoder
 	var asTable customerTable
 	hasOrphans := false
+	s.allowCatchUp()
 	for from, more := uint32(0), true; more; more = from > 0 {
 		page, err := fetchCustomers(s, from, filter)
 		if err != nil {

@@ -27,7 +27,7 @@ type ratingsCmd struct {
 	LastWins     bool    `help:"With --import, accept changed votes: a rater's last row on a subject wins."`
 	Export       *string `placeholder:"FILE" help:"Write the totals of all subjects to a CSV file, or - for standard output. Requires the operator token."`
 
-	Partial bool `help:"With --export, export even if the node knows that its data is incomplete."`
+	Partial bool `help:"With --export, export even if the node may lack data, such as that of an unreachable member."`
 }
 
 func (*ratingsCmd) Help() string {

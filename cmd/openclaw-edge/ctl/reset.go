@@ -19,6 +19,7 @@ type resetCmd struct {
 	All         bool   `help:"Reset every key of a limit. Requires the operator token, and changes nothing without --yes."`
 	Yes         bool   `help:"With --all, reset the keys instead of counting them."`
 	Confirm     string `enum:"majority,none" bare:"majority" help:"With --idempotency-key, who must have the reset of a quota: a majority of the voters, which is the default, or only this node."`
+	Partial     bool   `help:"With --all, go on even if the node's list of keys may be incomplete."`
 }
 
 func (*resetCmd) Help() string {
@@ -47,6 +48,8 @@ func (c *resetCmd) Run(s *session) error {
 		return c.resetAll(s)
 	case c.Yes:
 		return usageError{errors.New("--yes requires --all")}
+	case c.Partial:
+		return usageError{errors.New("--partial requires --all")}
 	case len(c.Key) == 0:
 		return usageError{errors.New("specify a key, such as alice, or use --all")}
 	case slices.Equal(c.Key, []string{"*"}):

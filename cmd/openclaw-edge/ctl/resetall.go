@@ -67,7 +67,11 @@ func (c *resetCmd) resetAll(s *session) error {
 
 func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 	plan := &resetPlan{Limit: c.Limit}
-	export, err := fetchUsage(s, url.Values{"limit": {c.Limit}}, func(_ []string, u *api.Used) {
+	query := url.Values{"limit": {c.Limit}}
+	if c.Partial {
+		query.Set("partial", "true")
+	}
+	export, err := fetchUsage(s, query, func(_ []string, u *api.Used) {
 		clears := u.Used > 0 && !c.LockoutOnly
 		if clears && u.IsPrepaid() {
 			clears = false
@@ -82,7 +86,7 @@ func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if export.StrictUnavailable != "" {
+	if export.StrictUnavailable != "" && !c.Partial {
 		return nil, fmt.Errorf("the list of keys may be incomplete, so nothing was reset: %s", export.StrictUnavailable)
 	}
 	limit, err := fetchLimit(s, c.Limit)

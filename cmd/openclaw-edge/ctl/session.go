@@ -37,7 +37,7 @@ type session struct {
 	confirm  string      // see confirmFlag
 	actor    string
 
-	isPartial bool // the node has said that its data is incomplete, and the command has warned of that
+	lacks string // what the node has said that its data lacks; the command has warned of it
 
 	hasDefaultTimeout bool // the user has not set --timeout
 
@@ -246,8 +246,8 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 		}
 		return nil, why
 	}
-	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && !s.isPartial {
-		s.isPartial = true
+	if missing := resp.Header.Get(api.HeaderPartial); missing != "" && resp.StatusCode == http.StatusOK && missing != s.lacks {
+		s.lacks = missing
 		s.warn("this node's data may be incomplete: %s", missing)
 	}
 	return resp, nil

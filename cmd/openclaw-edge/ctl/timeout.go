@@ -43,6 +43,16 @@ func (s *session) startTransfer() (ctx context.Context, t *transfer, stop func()
 	}
 }
 
+// catchUpTimeout exceeds the time for which a node catches up before the first page of an export.
+const catchUpTimeout = 150 * time.Second
+
+// allowCatchUp raises the default timeout for an export.
+func (s *session) allowCatchUp() {
+	if s.hasDefaultTimeout {
+		s.timeout = max(s.timeout, catchUpTimeout)
+	}
+}
+
 // orTimeout returns context.DeadlineExceeded in place of err if that is why ctx has ended. HTTP/2
 // reports only that the request was canceled.
 func orTimeout(ctx context.Context, err error) error {

@@ -18,7 +18,7 @@ type usageCmd struct {
 	All    bool     `help:"List all customers who have used the limit. Requires --limit and the operator token."`
 	Limit  string   `complete:"limits" placeholder:"NAME" help:"With --all, the limit to list."`
 
-	Partial bool `help:"With --all, export even if the node knows that its data is incomplete."`
+	Partial bool `help:"With --all, export even if the node may lack data, such as that of an unreachable member."`
 }
 
 func (*usageCmd) Help() string {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/gob"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -21,6 +22,7 @@ func fetchUsage(s *session, query url.Values, visit func(keys []string, u *api.U
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
 	defer stop()
+	s.allowCatchUp()
 	var page api.UsagePage
 	for more := true; more; more = page.Next != "" {
 		clear(page.Usage) // a decoder leaves the fields that a row omits unchanged
@@ -105,6 +107,9 @@ func exportUsage(s *session, query url.Values) error {
 	all, err := fetchUsage(s, query, func(keys []string, u *api.Used) { rows.add(u.Key, format.row(keys, u)) })
 	if err != nil {
 		return err
+	}
+	if all.StrictUnavailable != "" && !query.Has("partial") {
+		return fmt.Errorf("this export may lack usage: %s\nUse another node, or accept that with --partial", all.StrictUnavailable)
 	}
 	if all.StrictUnavailable != "" {
 		s.warn("this export may lack usage, so do not bill from it: %s", all.StrictUnavailable)

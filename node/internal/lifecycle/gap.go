@@ -6,19 +6,29 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// A Gap names the sources of data that a node has not read. The node's data is incomplete exactly
-// while its Gap is not the zero value: exports fail, lockouts are provisional, and the finding
-// data_incomplete is reported.
+// A Gap names the sources of data that a node has not read. While the Gap of its Status is not the
+// zero value, exports fail, lockouts are provisional, and the finding data_incomplete is reported.
+// Package completeness adds what only exports need.
 //
-// A Gap needs no record of its own, because it follows from facts that last. The snapshots of a node
-// without a copy are no copy either, so it needs the same sources after a restart. And it offers no
-// copy to its peers, so they need those sources too.
+// The Gap of a Status needs no record of its own, because it follows from facts that last. The
+// snapshots of a node without a copy are no copy either, so it needs the same sources after a
+// restart. And it offers no copy to its peers, so they need those sources too.
 type Gap struct {
 	Stores    string // the names of this node's unread stores
 	PeerStore bool   // a store that only other members have in their config
 	Members   bool   // members that it knows
 	Unmet     bool   // nodes that it has never met. Empty nodes cannot tell a new cluster from one whose only copy is there
+
+	// Only for exports.
+	Damaged    string // the nodes that have lost stored data, which no other copy has replaced
+	Strict     bool   // it reaches no leader of strict limits
+	Lagging    string // the members with which it could not catch up
+	IsMinority bool   // those are half of the voters, or more
 }
+
+// AllowsBackup reports whether a backup succeeds despite the gap. It matters most while a node is
+// down, so it needs only a majority, and no leader.
+func (g Gap) AllowsBackup() bool { return g == Gap{Lagging: g.Lagging, Strict: g.Strict} }
 
 // Exists reports whether the node lacks any source.
 func (g Gap) Exists() bool { return g != Gap{} }
@@ -39,6 +49,11 @@ func (g Gap) Explain() (cause, remedy string) {
 		"check that this node reaches them; if one is gone for good, run: openclaw-edge forget NAME")
 	add(g.Unmet, "has not met all nodes in gossip.voters and gossip.join, which may have some",
 		"start those nodes, restore a backup, or lower gossip.voters and correct gossip.join")
+	add(g.Damaged != "", "lacks stored data that was damaged or missing on "+g.Damaged,
+		"start a member that has a copy; if there is none, restore a backup if you have one, and then run there: openclaw-edge snapshot --accept-loss")
+	add(g.Lagging != "", "could not get the latest changes of "+g.Lagging,
+		"start or reconnect "+g.Lagging+"; if a member is gone for good, run: openclaw-edge forget NAME")
+	add(g.Strict, "reaches no leader of strict limits", "run openclaw-edge status for the reason")
 	if causes == nil {
 		return "", ""
 	}

@@ -146,6 +146,16 @@ func (s *Service) answerStopped(request []byte) ([]byte, error) {
 	if len(request) < 8 {
 		return nil, errors.New("the announcement of a stop has no writer")
 	}
-	s.Refill.NoteEnded(binary.BigEndian.Uint64(request))
+	writer := binary.BigEndian.Uint64(request)
+	s.Refill.NoteEnded(writer)
+	s.Gossip.NoteStopping(writer)
+	// A member of the previous release does not say that it has handed over. Its frames show that,
+	// and it sends them while it waits for this response.
+	for end := time.Now().Add(stoppingTimeout); time.Now().Before(end); time.Sleep(s.Settings.RoundRegion) {
+		m, isMember := peerapi.MemberByWriter(s.Gossip.View(), writer)
+		if !isMember || m.HasHandedOver || peerapi.Supports(m, peerapi.CatchUpSince) {
+			break
+		}
+	}
 	return nil, nil
 }

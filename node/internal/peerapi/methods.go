@@ -31,6 +31,9 @@ const (
 	MethodFindings      gossip.Method = 35 // send your findings
 	MethodMemoryHistory gossip.Method = 36 // send what memory.Budget.SaveState returns
 
+	MethodCatchUpWith gossip.Method = 38 // catch up with a member that the caller cannot reach
+	MethodSources     gossip.Method = 39 // say which stores you have read, and whether one was damaged
+
 	MethodAccounts   gossip.Method = 41 // send your copies of some customers' accounts
 	MethodDiscards   gossip.Method = 43 // send the names that the file of your limits discards
 	MethodDepartures gossip.Method = 45 // say how long former members have been away

@@ -15,6 +15,9 @@ const DiscardsSince = 15
 // DeparturesSince is the version that introduced MethodDepartures.
 const DeparturesSince = 15
 
+// CatchUpSince is the version that introduced MethodCatchUpWith and MethodSources.
+const CatchUpSince = 15
+
 // Supports reports whether a member is known to have the feature that the version since introduced.
 //
 // A result of false does not prove that the member is older, because a member often appears in the

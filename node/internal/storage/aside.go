@@ -42,6 +42,7 @@ func (s *Service) keepAside(key string, data []byte, why error) {
 // noteMissing counts a value that a store has lost.
 func (s *Service) noteMissing(store, what string) {
 	s.cfg.Dropped.Record(dropped.SegmentMissing, "store", store, "value", what)
+	s.noteLoss(store == "disk" || s.isOwn(store), "")
 }
 
 // asideName turns a key into a safe file name. Keys are untrusted, because others can write to the

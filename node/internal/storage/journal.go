@@ -61,8 +61,9 @@ func (s *Service) boundJournal(ctx context.Context) {
 // those ends.
 func (s *state) checkpoint() (saved func()) {
 	cfg := &s.service.cfg
+	saveRecord := s.service.checkpointRecord()
 	if cfg.Journal == nil {
-		return func() {}
+		return saveRecord
 	}
 	s.service.marking.Do(s.service.markIncomplete)
 	isComplete := cfg.HasData()
@@ -78,6 +79,7 @@ func (s *state) checkpoint() (saved func()) {
 		err := truncateLog(raftlog.Snapshot{Writer: cfg.Writer, Values: values})
 		truncateJournal()
 		s.checkpointFailed = err != nil
+		saveRecord()
 		if isComplete {
 			s.service.markComplete()
 		}

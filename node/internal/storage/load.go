@@ -21,6 +21,7 @@ const largeRestore = 4 << 20
 func (s *Service) restore(ctx context.Context) {
 	defer s.restored.Store(true)
 	s.readMark()
+	s.readRecord()
 	shared, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.awaitsShared, cancel)()
@@ -29,6 +30,14 @@ func (s *Service) restore(ctx context.Context) {
 	s.state.usage.skipLoaded(ctx)
 	if s.HasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
 		s.loadLog()
+		if !s.cfg.Committer.Intact() { // no store has the writes since the last snapshot
+			s.noteLoss(true, "")
+			s.noteLoss(false, "")
+		}
+	}
+	s.restoreHandovers()
+	if ctx.Err() == nil {
+		s.saveLoss(s.lostAt(true))
 	}
 	if s.snapshots.Stats().Restored.Bytes > largeRestore {
 		debug.FreeOSMemory()

@@ -4,6 +4,7 @@
 //	storage.go   the Service and its life cycle
 //	stores.go    opening the configured stores
 //	load.go      the restore, and whether the disk has a complete copy
+//	record.go    what the disk's copy lacks, and whose last changes it has
 //	state.go     the node's data as a snapshot.State
 //	delta.go     its deltas
 //	kinds.go     the kinds of data that snapshots and backups treat specially
@@ -100,6 +101,8 @@ type Service struct {
 	hasBackup atomic.Bool   // see NoteBackup
 	begun     chan struct{} // closed by Begin
 
+	record record
+
 	successor    atomic.Uint64 // the writer of the voter that saves the changes of this stopping node; 0: none
 	primaryFails atomic.Bool   // the last write to the primary store failed
 }
@@ -133,7 +136,7 @@ func (s *Service) Open() error {
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
 		Paused: s.awaitsUpgrade, MayShare: s.cfg.MayShare,
-		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
+		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Unusable: s.noteUnusable, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {
 		closeStores(stores)

@@ -46,7 +46,8 @@ type Header struct {
 	Time     time.Time     `json:"time"`
 	Readings crdt.Readings `json:"readings"` // the refill clock's readings at Time
 
-	IsPartial bool `json:"partial,omitempty"` // the node knew that its data was incomplete
+	IsPartial bool   `json:"partial,omitempty"` // the node knew that its data was incomplete
+	Lacks     string `json:"lacks,omitempty"`   // why, or which members of a minority it lacked; for people
 }
 
 // ReadingsAt returns what the refill clock of the backup's cluster would read at a time, had it run

@@ -73,7 +73,7 @@ func TestAnErasureGoesByTheStrictClock(t *testing.T) {
 				isolateLast(true)
 				eraseAndUse(nodes[0])
 				time.Sleep(time.Second)
-				unaware, aware = nodes[3].Do("GET /-/backup", ""), nodes[0].Do("GET /-/backup", "")
+				unaware, aware = nodes[3].Do("GET /-/backup?partial=true", ""), nodes[0].Do("GET /-/backup", "")
 				isolateLast(false)
 				wantOnlyUnerasedUsage(nodes...)
 				nodes[0].Do("POST /-/restore?merge=true", unaware)

@@ -210,10 +210,10 @@ func TestAnExportListsKeysWithOnlyUnpaidUsage(t *testing.T) {
 		for _, charge := range []string{"meter/ann?cost=7", "meter/bob?cost=7", "monthly/eve?cost=700", "monthly/kim?cost=600", "monthly/joe?cost=5"} {
 			c.third.Want("POST /v1/charge/"+charge+"&idempotency_key=k", `"applied":false`)
 		}
-		wantExports := func() {
+		wantExports := func(query string) {
 			for limit, want := range map[string]string{"meter": "ann=7 bob=8", "monthly": "eve=500 joe=5 kim=500", "credits": "eve=200 kim=100"} {
 				var page api.UsagePage
-				if err := json.Unmarshal([]byte(c.third.Do("GET /-/usage?limit="+limit, "")), &page); err != nil {
+				if err := json.Unmarshal([]byte(c.third.Do("GET /-/usage?limit="+limit+query, "")), &page); err != nil {
 					t.Fatal(err)
 				}
 				var rows []string
@@ -226,10 +226,10 @@ func TestAnExportListsKeysWithOnlyUnpaidUsage(t *testing.T) {
 				}
 			}
 		}
-		wantExports()
+		wantExports("&partial=true")
 		c.isolate(c.third, false)
 		time.Sleep(40 * time.Second)
-		wantExports()
+		wantExports("")
 	})
 }
 

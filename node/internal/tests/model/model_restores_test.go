@@ -19,7 +19,12 @@ type backup struct {
 func (w *world) backUp() backup {
 	rec := w.send("GET", "/-/backup", "")
 	w.expectStatus(rec, http.StatusOK)
-	return backup{rec.Body.String(), w.model.Clone()}
+	w.sleep(0) // the node has caught up with its peers
+	b := backup{rec.Body.String(), w.model.Clone()}
+	if len(w.cluster.members) > 1 {
+		w.settleDown()
+	}
+	return b
 }
 
 // restore sends a backup to a random node. It does not update the model.

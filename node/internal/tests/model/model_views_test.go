@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"context"
 	"encoding/json"
 	"math"
 	"slices"
@@ -87,6 +88,8 @@ func (w *world) comparePrediction(got api.Bucket, c call) {
 // compareTotals checks that the export, the rankings and the statistics behind the metrics and the
 // status page agree with each other.
 func (w *world) compareTotals() {
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel() // the export must be of the same instant, so it cannot wait for the peers
 	top := w.node().Limiter.Top(func() {})
 	var stats api.Stats
 	w.decodeOK(w.serveAsOperator(newRequest("GET", "/v1/stats", "")), &stats)
@@ -96,7 +99,7 @@ func (w *world) compareTotals() {
 			continue
 		}
 		var page api.UsagePage
-		w.decodeOK(w.serveAsOperator(newRequest("GET", "/-/usage?limit="+l.Name, "")), &page)
+		w.decodeOK(w.serveAsOperator(newRequest("GET", "/-/usage?partial=true&limit="+l.Name, "").WithContext(noWait)), &page)
 		used := 0.0
 		for _, u := range page.Usage {
 			used += u.Used
