@@ -48,7 +48,8 @@ func split(net *memnet.Network, cut bool, side, others []*harness.Operator) {
 // sell writes each kind of customer data, for a customer that is named after the node.
 func sell(o *harness.Operator) {
 	org := o.Config.Node
-	o.OK("PUT /-/plans/org="+org+"?plan=pro", "POST /v1/take/quota/"+org+"?cost=300", "POST /v1/topup/quota/"+org+"?tokens=500", "PUT /-/plans/org=bad-"+org+"?blocked=abuse")
+	o.OK("PUT /-/plans/org="+org+"?plan=pro&confirm=none", "POST /v1/take/quota/"+org+"?cost=300",
+		"POST /v1/topup/quota/"+org+"?tokens=500&confirm=none", "PUT /-/plans/org=bad-"+org+"?blocked=abuse&confirm=none")
 }
 
 func wantMembers(o *harness.Operator, want int) {

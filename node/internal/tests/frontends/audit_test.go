@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/program"
@@ -152,7 +153,8 @@ func TestAuditLogHasEveryFrontEnd(t *testing.T) {
 		}
 	}
 	const byGo = " via=go credential=none"
-	a.want("credit"+acmeQuota+" amount=5 requested=8"+byGo, "topup"+acmeQuota+" amount=9"+byGo, "reset"+acmeQuota+" amount=0"+byGo, "reset"+acmeQuota+" amount=0"+byGo)
+	id := account.LatestTopUps(harness.PartsOf(a.Node).Accounts(), a.Find("quota"), "acme")[0].ID
+	a.want("credit"+acmeQuota+" amount=5 requested=8"+byGo, "topup"+acmeQuota+" amount=9 id="+id+byGo, "reset"+acmeQuota+" amount=0"+byGo, "reset"+acmeQuota+" amount=0"+byGo)
 }
 
 func TestAuditLogHasNoSecret(t *testing.T) {

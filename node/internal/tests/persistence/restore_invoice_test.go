@@ -60,7 +60,7 @@ func TestAResetInABackupAndItsRetryClearTheSameUsageOnce(t *testing.T) {
 		for _, o := range nodes[:2] {
 			net.Cut(o.Addr, lost.Addr)
 		}
-		lost.OK(invoice)
+		lost.OK(invoice + "&confirm=none")
 		file := lost.Do("GET /-/backup", "")
 		time.Sleep(time.Minute)
 		a.OK(invoice, "POST /v1/take/api/ann?cost=30")

@@ -181,7 +181,7 @@ groups: {g: [%s]}`
 // Two requests give back the same tokens, on one node or on both sides of a partition.
 func TestIdempotentCreditsLeaveNoSurplus(t *testing.T) {
 	seeds.SkipSlow(t)
-	const credit, reset = "POST /v1/credit/total/acme?tokens=70&idempotency_key=", "POST /v1/reset/total/acme?idempotency_key="
+	const credit, reset = "POST /v1/credit/total/acme?tokens=70&idempotency_key=", "POST /v1/reset/total/acme?confirm=none&idempotency_key="
 	const refund = "POST /v1/refund/total/acme?cost=100&idempotency_key=k"
 	for i, calls := range [][2]string{{credit + "1", credit + "2"}, {reset + "1", reset + "2"}, {reset + "1", reset + "1"}, {credit + "1", refund}, {reset + "1", refund}} {
 		for _, count := range []int{1, 3} {

@@ -64,7 +64,7 @@ plans: {pro: {b: 100}}`
 			c := crowded{nodes[0].T, net, nodes}
 			nodes[0].OK("POST /v1/take/b/first?usd=90")
 			time.Sleep(time.Second)
-			c.chargeTwice(500, apart, func() { nodes[0].OK(`PUT /-/plans/org=ann {"plan":"pro"}`, "POST /v1/take/b/ann?usd=20") })
+			c.chargeTwice(500, apart, func() { nodes[0].OK(`PUT /-/plans/org=ann?confirm=none {"plan":"pro"}`, "POST /v1/take/b/ann?usd=20") })
 			c.want("a", 0, 10)
 			nodes[0].OK("POST /v1/take/b/ann?usd=5")
 			time.Sleep(time.Second)
