@@ -148,7 +148,7 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 			}
 		}
 	}
-	return done, nil
+	return done, n.commitRestored(ctx, batches)
 }
 
 // inspectBackup rejects kinds that this node does not know, counts the buckets, and finds the data

@@ -92,7 +92,7 @@ This page lists the commands of openclaw-edge and what they have in common. For 
 - Everything after ` + "`--`" + ` is an argument. Use it for a key that starts with a hyphen.
 - A flag takes precedence over its environment variable. For the settings in the config file, see [Configuration](configuration.md).
 - In scripts, use ` + "`-o json`" + `. The default output is for people, and its wording may change between releases.
-- "topup", "revoke", "erase" and the "plan" commands that write fail unless [a majority has the change](http-accounts.md#confirm-account-changes). With "--confirm=none", one node is enough.
+- "topup", "revoke", "erase", "restore" and the "plan" commands that write fail unless [a majority has the change](http-accounts.md#confirm-account-changes). With "--confirm=none", one node is enough.
 - For a binary with only the client commands or only the exporter, run "go install ./cmd/openclawctl" or "go install ./cmd/openclaw_exporter".
 `
 

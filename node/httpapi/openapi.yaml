@@ -1345,7 +1345,7 @@ paths:
         A node runs one import, backup or restore at a time, and returns 409 for a second one. A transfer may take any time, with no stall longer than 30 s. Applying a file may take 15 minutes.
       tags: [operations]
       security: *operator
-      parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409.", schema: {type: boolean}}]
+      parameters: [{name: merge, in: query, description: "Allow a cluster that has usage or customers, which otherwise returns 409.", schema: {type: boolean}}, *confirm]
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         "200":

@@ -117,7 +117,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/-/snapshot", access.Operator, withQuery(s.snapshot, "accept_loss")},
 		{"GET", "/-/usage", access.Operator, s.complete(s.exportUsage)},
 		{"GET", "/-/backup", access.Operator, s.backup},
-		{"POST", "/-/restore", access.Operator, s.restore},
+		{"POST", "/-/restore", access.Operator, s.confirmable(s.restore)},
 	} {
 		i := slices.IndexFunc(s.routes, func(r *route) bool { return r.pattern == it.pattern })
 		if i < 0 {

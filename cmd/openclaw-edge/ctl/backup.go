@@ -199,6 +199,7 @@ type restoreCmd struct {
 	File string `arg:"" help:"File written by \"openclaw-edge backup\", or - for standard input."`
 
 	Merge bool `help:"Allow a cluster that already has usage or customers, also from an earlier restore."`
+	confirmFlag
 }
 
 func (*restoreCmd) Help() string {
@@ -212,6 +213,7 @@ openclaw-edge restore - < edge.backup`
 }
 
 func (c *restoreCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	if c.File == "-" && isTerminal(os.Stdin) {
 		return usageError{errors.New("a backup is binary, and standard input is a terminal; redirect it from a file, and omit -t from kubectl exec or docker exec")}
 	}

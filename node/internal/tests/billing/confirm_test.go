@@ -53,6 +53,22 @@ func TestAnInvoiceNeedsAMajority(t *testing.T) {
 	})
 }
 
+func TestARestoreOfAccountsNeedsAMajority(t *testing.T) {
+	var backup string
+	harness.Story(t, 1, withoutStrict, func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/topup/credits/ann?tokens=10")
+		backup = nodes[0].Do("GET /-/backup", "")
+	})
+	withCluster(t, withoutStrict, func(c *cluster) {
+		c.isolate(c.third, true)
+		c.third.Want("POST /-/restore "+backup, "^503 .*no majority.*--merge")
+		c.third.Want("POST /-/restore?merge=true&confirm=none "+backup, "^200")
+		c.next.Want("POST /-/restore "+backup, "^200")
+		c.isolate(c.next, true)
+		c.leader.Want("GET /v1/buckets/credits/ann", `"tokens":10,`)
+	})
+}
+
 func TestAnUnconfirmedBlockAppliesAndSpreads(t *testing.T) {
 	withCluster(t, withoutStrict, func(c *cluster) {
 		c.isolate(c.third, true)
