@@ -10,7 +10,6 @@ import (
 
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 )
@@ -60,22 +59,22 @@ func (c *checkCmd) clientOptions(f *flags) []string {
 
 // compareWithCluster is compare for a running node. It fails if the node would reject the file.
 func (r *checkReport) compareWithCluster(options []string, c *config.Config) (warnings int, err error) {
-	file, err := crdt.NewSet(0, c.LimitsVersion, c.Limits)
+	limits, err := impact.Encode(c)
 	if err != nil {
 		return 0, err
 	}
-	effect, err := ctl.Preview(context.Background(), options, api.PreviewRequest{Limits: file.Bytes(), Discard: c.Discard, File: r.File})
+	effect, err := ctl.Preview(context.Background(), options, api.PreviewRequest{Limits: limits, Discard: c.Discard, File: r.File})
 	if err != nil {
 		return 0, fmt.Errorf("--against: %w", err)
 	}
-	active, err := crdt.DecodeSet(effect.Active)
+	noticeable, err := impact.WarningsSince(effect.Active, c.Limits)
 	if err != nil {
-		return 0, fmt.Errorf("--against: cannot read the cluster's limits: %w", err)
+		return 0, fmt.Errorf("--against: %w", err)
 	}
 	effect.Active = nil
 	r.Preview = &effect
 	r.print(stdout, previewText(&effect))
-	warnings = r.warnOfEach(impact.Warnings(active.Limits, file.Limits))
+	warnings = r.warnOfEach(noticeable)
 	if effect.Incomplete != "" {
 		r.warn(stdout, r.File+": warning: the figures may be too low: "+effect.Incomplete)
 	}

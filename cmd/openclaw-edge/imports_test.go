@@ -34,7 +34,7 @@ var layers = map[string][]string{
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica", "node/internal/peerapi"},
 	"node/page":      {},
 	"node/caller":    {"node/internal/request/netset", "node/internal/request/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/request/match", "node/internal/request/forwarded", "node/internal/request/jwt"},
-	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/listen", "node/page", "node/plan", "node/rating", "node/reserve"},
+	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/agreement", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/listen", "node/page", "node/plan", "node/rating", "node/reserve"},
 	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter", "node/reserve"},
 	"node/replay":    {"node/config", "node/internal/accesslog/replay"},
 	"node/observe":   {"node/internal/accesslog/observe"},
@@ -43,7 +43,7 @@ var layers = map[string][]string{
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
 	"node/client":    {"node/internal/request/errcode", "node/api", "node/middleware", "node/internal/request/forwarded", "node/internal/support/guarded", "node/internal/support/delay"},
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip/...", "persist/...", "node/api", "node/config", "node/envoy", "node/httpapi", "node/limiter", "node/middleware", "node/plan", "node/rating",
-		"node/refill", "node/replica", "node/reserve", "node/caller"},
+		"node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
 	"node/internal/diagnostics/findings": {"node/internal/settings/expiry", "gossip", "node/internal/diagnostics/rejections", "node/api", "node/internal/lifecycle"},
 	"node/internal/server":               {"node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/listen", "node/redis", "persist/datafile", "node/internal/diagnostics/...", "node/internal/settings/...", "node/internal/support/...", "node/internal/storage", "node/internal/strict"},
