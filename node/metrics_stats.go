@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -40,8 +41,8 @@ var (
 	descSpendable = desc("token_bucket_spendable_tokens", "Like openclaw_token_bucket_current_tokens, but including the quotas that follow the limit in a spending chain.", "bucket")
 	descExhausted = desc("token_bucket_exhausted_keys", "Number of keys that have no token left in the limit, nor in the rest of its spending chain. Not exported for a quota that follows another.", "bucket")
 
-	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
-	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the leader because a strict limit had reached max_buckets, or --max-memory had closed it.", "bucket")
+	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit or a quota of one token. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
+	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied because a quota of one token, or a strict limit that it leads, had reached max_buckets or was closed by --max-memory.", "bucket")
 
 	descEntries      = desc("customer_entries", "Number of entries in each table of customer data.", "table")
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")
@@ -124,7 +125,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		if d := c.node.Find(l.Name); d != nil && d.CountWhen != nil {
 			counter(descCounted, float64(l.Counted), l.Name)
 		}
-		if d := c.node.Find(l.Name); d != nil && d.Strict && !d.Shadow && !d.InFlight {
+		if d := c.node.Find(l.Name); d != nil && limit.DeniesNewKeys(d) && !d.Shadow && !d.InFlight {
 			gauge(descMaxBuckets, float64(d.MaxBuckets), l.Name)
 			counter(descNoRoom, float64(l.NoRoom), l.Name)
 		}

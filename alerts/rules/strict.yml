@@ -65,6 +65,20 @@ groups:
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictdiskslow
 
+      # Only limits that deny new keys when they are full export their max_buckets.
+      - alert: OpenClawLimitNearlyFull
+        expr: |
+          (openclaw_token_bucket_live_keys / openclaw_strict_max_buckets > 0.8)
+            * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Limit {{ $labels.bucket }} will soon deny new keys on {{ $labels.node }}"
+          description: "Limit {{ $labels.bucket }} uses {{ $value | humanizePercentage }} of max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). Once it is full, it denies new keys."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawlimitnearlyfull
+
       # The first condition needs no traffic. The second catches denials while a few buckets could still be evicted.
       # "for" is longer than the window, so a single denial does not fire the alert.
       - alert: OpenClawStrictLimitFull
@@ -78,8 +92,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Strict limit {{ $labels.bucket }} denies new keys on {{ $labels.node }}"
-          description: "Strict limit {{ $labels.bucket }} has {{ if printf \"openclaw_memory_closed_buckets{job='%s',instance='%s',bucket='%s'}\" $labels.job $labels.instance $labels.bucket | query }}been closed by --max-memory{{ else }}reached max_buckets{{ end }} on node {{ $labels.node }} ({{ $labels.instance }}). Requests for new keys are denied with the reason undecided."
+          summary: "Limit {{ $labels.bucket }} denies new keys on {{ $labels.node }}"
+          description: "Limit {{ $labels.bucket }} has {{ if printf \"openclaw_memory_closed_buckets{job='%s',instance='%s',bucket='%s'}\" $labels.job $labels.instance $labels.bucket | query }}been closed by --max-memory{{ else }}reached max_buckets{{ end }} on node {{ $labels.node }} ({{ $labels.instance }}). Requests for new keys are denied with the reason undecided."
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull
 

@@ -101,6 +101,24 @@ tests:
       - {expr: *full, eval_time: 15m20s, exp_samples: [*login]}
       - {expr: *full, eval_time: 20m20s}
 
+  - name: a limit that would deny new keys is nearly full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x60'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x60'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x60'}
+      # offer is above 80% from 5m, until max_buckets is raised at 10m.
+      - {series: 'openclaw_token_bucket_live_keys{job="edge",instance="n1",bucket="offer"}', values: '80x19 81x40'}
+      - {series: 'openclaw_strict_max_buckets{job="edge",instance="n1",bucket="offer"}', values: '100x39 200x20'}
+      - {series: 'openclaw_token_bucket_live_keys{job="edge",instance="n1",bucket="ordinary"}', values: '100x60'}
+    promql_expr_test:
+      - {expr: &nearlyFull 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawLimitNearlyFull",alertstate="firing"})', eval_time: 6m50s}
+      - expr: *nearlyFull
+        eval_time: 7m20s
+        exp_samples:
+          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",bucket="offer",severity="warning"}', value: 1}
+      - {expr: *nearlyFull, eval_time: 10m20s}
+
   - name: most requests end undecided
     interval: 15s
     input_series:
@@ -154,7 +172,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: api, severity: critical}
             exp_annotations:
-              summary: "Strict limit api denies new keys on edge-1"
-              description: "Strict limit api has been closed by --max-memory on node edge-1 (n1). Requests for new keys are denied with the reason undecided."
+              summary: "Limit api denies new keys on edge-1"
+              description: "Limit api has been closed by --max-memory on node edge-1 (n1). Requests for new keys are denied with the reason undecided."
               promised: 4m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull

@@ -14,7 +14,7 @@ const (
 	ReasonRateLimited     Reason = "rate_limited"     // too few tokens are left
 	ReasonBlocked         Reason = "blocked"          // an operator has blocked the customer
 	ReasonExceedsCapacity Reason = "exceeds_capacity" // the cost is more than a full bucket holds
-	ReasonUndecided       Reason = "undecided"        // a strict limit could not be checked, so it fails closed
+	ReasonUndecided       Reason = "undecided"        // the limit could not be checked, for lack of a leader or of room for the key
 )
 
 // Refusal is a request that has failed. With status 503, a write may still have been applied, unless Code rules that out.

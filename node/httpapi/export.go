@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,6 +133,12 @@ func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err 
 		return nil, nil, api.Refuse("%q does not keep its previous window; only quotas with a window between a day and a year do", name)
 	}
 	return l, l.Previous(), nil
+}
+
+// lacksKeys reports whether a query asks for a quota's window that has lost keys for lack of room.
+func (s *API) lacksKeys(query url.Values) bool {
+	_, listed, err := s.exportedLimit(query.Get("limit"), query.Get("window"))
+	return err == nil && limiter.LacksKeys(s.Limiter, listed)
 }
 
 func readCursor(cursor, scope string) (position uint32, err error) {

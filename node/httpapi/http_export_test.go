@@ -51,7 +51,7 @@ func TestUsageExportListsEachKeyOnce(t *testing.T) {
 		m.MustTake("hourly", "of another limit", 5)
 		check := func(query string) (cursor string) {
 			t.Helper()
-			used, cursor := export(o, query)
+			used, cursor := export(o, query+"&partial=true") // one key is in an overflow bucket
 			for i := range customers {
 				if got := used[fmt.Sprint("org-", i)]; got != float64(2+i%7) || len(used) != customers {
 					t.Fatalf("%s: org-%d has used %v, in a list of %d", query, i, got, len(used))
@@ -61,7 +61,7 @@ func TestUsageExportListsEachKeyOnce(t *testing.T) {
 		}
 		cursor := check("limit=daily")
 		time.Sleep(61 * time.Second) // advance past midnight
-		if status, body := o.Try("GET /-/usage?limit=daily&from="+cursor, ""); status != 409 {
+		if status, body := o.Try("GET /-/usage?limit=daily&partial=true&from="+cursor, ""); status != 409 {
 			t.Errorf("a cursor of yesterday: %d %.200s", status, body)
 		}
 		check("limit=daily&window=previous")

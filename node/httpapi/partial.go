@@ -38,6 +38,7 @@ func (s *API) requireData(w http.ResponseWriter, r *http.Request) (_ *http.Reque
 		r.URL.RawQuery = query.Encode()
 	}
 	gap = s.gapOf(w, r)
+	gap.Evicted = r.URL.Path == "/-/usage" && s.lacksKeys(r.URL.Query()) // on every page, because evictions go on
 	if !gap.Exists() {
 		return r, gap, nil
 	}

@@ -78,7 +78,8 @@ type Limit struct {
 type Counts struct {
 	Held     atomic.Int64  // the number of buckets on this node
 	Repeated atomic.Uint64 // denials answered without a bucket, mostly repeats of the last one (see node/refusal)
-	_        [48]byte
+	HasLost  atomic.Bool   // this node has discarded usage of a quota's window for lack of room
+	_        [44]byte
 }
 
 // Reading returns the current reading of the limit's refill clock. An operation should call it once
@@ -199,9 +200,27 @@ var overflowKeys = func() string { // all keys in one string, so that OverflowKe
 // OverflowKey returns the key of the overflow bucket that serves a key. The result is the same on
 // every node. It is not valid UTF-8, so it cannot collide with the key of a request.
 func OverflowKey(bucket string) string {
-	i := xxhash.Sum64String(bucket) % OverflowBuckets * key.OverflowBytes
-	return overflowKeys[i : i+key.OverflowBytes]
+	return OverflowKeyAt(int(xxhash.Sum64String(bucket) % OverflowBuckets))
 }
+
+// OverflowKeyAt returns the key of the overflow bucket with an index below OverflowBuckets.
+func OverflowKeyAt(i int) string { return overflowKeys[i*key.OverflowBytes:][:key.OverflowBytes] }
 
 // IsOverflow reports whether a bucket key belongs to an overflow bucket.
 func IsOverflow(bucket string) bool { return key.IsOverflow(bucket) }
+
+// LossKey is the key of a bucket that exists once a quota's window has lost usage for lack of room.
+// It has the form of an overflow key, so it is never listed or evicted, but no key is served from it.
+const LossKey = "\xff\xff\xff"
+
+// IsSingleUse reports whether l is a quota of one token, such as a one-time offer. A key that loses
+// its bucket would get all of it again.
+func IsSingleUse(l *Limit) bool {
+	return l.Window != crdt.NoWindow && l.Default().Capacity == crdt.Token
+}
+
+// DeniesNewKeys reports whether a limit without room denies new keys, instead of serving them from
+// overflow buckets.
+func DeniesNewKeys(l *Limit) bool {
+	return l.Strict || IsSingleUse(l) && !l.Shadow && l.CountWhen == nil
+}

@@ -125,6 +125,9 @@ func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, over
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
 		key = limit.OverflowKey(key)
 		charged, _ = n.adjust(l.For(key), key, more)
+		if charged.Whole() < more {
+			n.store.NoteLoss(l)
+		}
 	}
 	return charged.Whole(), limit.IsOverflow(key)
 }
@@ -139,6 +142,7 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	}
 	if _, ok := n.adjust(l.Previous(), key, more); !ok && more > 0 {
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", name)
+		n.store.NoteLoss(l.Previous())
 	}
 }
 
@@ -152,7 +156,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, 
 	r := l.Reading()
 	amount := crdt.Milli(more) * crdt.Token
 	mode := store.Create
-	if l.Strict { // a strict limit has no overflow buckets to fall back on
+	if limit.DeniesNewKeys(l) { // it has no overflow buckets to fall back on
 		mode = store.Admit
 	}
 	b := n.store.Open(l, key, mode)

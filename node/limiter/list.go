@@ -103,3 +103,8 @@ func (n *Limiter) KnowsCustomer(key, value string) bool {
 	hasAccount := a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value)
 	return hasAccount || n.anyWindow(key, func(l *Limit) bool { return customers.Granted(l.Name, value, l.First) > 0 })
 }
+
+// LacksKeys reports whether BucketKeys misses usage of a quota's window, because it was evicted or
+// is in overflow buckets. It is a function because node.Node would promote a method into its public
+// API.
+func LacksKeys(n *Limiter, l *Limit) bool { return n.store.LacksKeys(l) }

@@ -26,7 +26,7 @@ type LimitStats struct {
 	ChainLive, ChainDry int
 
 	Allowed, Rejected, Backup, Overflow, Shadow uint64 // takes by result
-	NoRoom                                      uint64 // of Rejected: by a strict limit at max_buckets
+	NoRoom                                      uint64 // of Rejected: new keys that found no room
 	Counted                                     uint64 // requests that count_when has counted
 	EvictedFull, EvictedMemory                  uint64
 	Quota                                       bool // it has no refill

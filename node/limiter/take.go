@@ -18,7 +18,7 @@ type Decision struct {
 	Blocked    bool   // refused because its customer is blocked, whatever is left
 	Exempt     bool   // allowed without taking, as the limit exempts the address
 	TooLarge   bool   // the cost exceeds the capacity
-	Undecided  bool   // denied by a strict limit that has no coordinator, or no memory for the bucket
+	Undecided  bool   // denied because a strict limit has no coordinator, or there is no room for the bucket
 	Limit      *Limit // in force
 	Cost       int64  // tokens
 	Level      crdt.Milli

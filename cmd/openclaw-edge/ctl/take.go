@@ -94,7 +94,7 @@ openclaw-edge take per-user alice --watch`
 // taken says what came of a take.
 func taken(t *api.Take) string {
 	if t.Reason == api.ReasonUndecided {
-		return fmt.Sprintf("denied: %s is undecided, because the strict limit has no leader or no room for the key; retry in %s",
+		return fmt.Sprintf("denied: %s is undecided, because the limit has no leader or no room for the key; retry in %s",
 			bucketName(t.Limit, t.Key), span(float64(t.RetryAfterMS)))
 	}
 	word, end := "allowed", ""

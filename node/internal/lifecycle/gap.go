@@ -24,6 +24,7 @@ type Gap struct {
 	Strict     bool   // it reaches no leader of strict limits
 	Lagging    string // the members with which it could not catch up
 	IsMinority bool   // those are half of the voters, or more
+	Evicted    bool   // the quota's window has usage that was evicted, or is in overflow buckets
 }
 
 // AllowsBackup reports whether a backup succeeds despite the gap. It matters most while a node is
@@ -54,6 +55,8 @@ func (g Gap) Explain() (cause, remedy string) {
 	add(g.Lagging != "", "could not get the latest changes of "+g.Lagging,
 		"start or reconnect "+g.Lagging+"; if a member is gone for good, run: openclaw-edge forget NAME")
 	add(g.Strict, "reaches no leader of strict limits", "run openclaw-edge status for the reason")
+	add(g.Evicted, "lacks keys of that window, whose usage was evicted or counted in overflow buckets",
+		"raise the limit's max_buckets or --max-memory, so that later windows are whole")
 	if causes == nil {
 		return "", ""
 	}

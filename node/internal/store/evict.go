@@ -18,7 +18,7 @@ import (
 // max_buckets/16 new keys.
 //
 // A customer with a plan, an override or a top-up always gets a bucket, and keeps it while anything
-// is used.
+// is used. So does every key that has a bucket in a limit for which keepsUsage is true.
 
 // accountRoom is how many buckets of such customers, and of peers, a limit may hold beyond
 // max_buckets. They need a bound, because a key such as [org, user] can give one customer any
@@ -30,10 +30,19 @@ func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+
 
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
+// keepsUsage reports whether a limit evicts only buckets without usage. One token is all that a
+// single-use quota gives, and what lifts a ban after one request.
+func keepsUsage(l *Limit) bool {
+	return l.Strict || limit.IsSingleUse(l) || l.CountWhen != nil && l.Capacity == crdt.Token
+}
+
 // mayDrop reports whether a bucket may be evicted. An evicted key starts again with a full bucket,
 // and the parameter gain is the most that it may gain by that. Later takes use a new slot (see
 // retireSlot), so peers that still have the old bucket add them to it.
 func (s *Store) mayDrop(l *Limit, b *crdt.Bucket, r crdt.Instant, gain crdt.Milli) bool {
+	if keepsUsage(l) {
+		gain = 0
+	}
 	switch {
 	case b.Gen > l.First || b.IsCompacted(): // peers keep the compacted bucket, and would ignore the takes from a new one
 		return false
@@ -111,8 +120,7 @@ func (s *Store) mayEvict(b row, l *Limit, r crdt.Instant, most crdt.Milli) bool 
 	if own.Sized() { // l has the caller-supplied size of the new key, not of this one
 		own = own.For(b.key())
 	}
-	liftsBan := l.CountWhen != nil && own.Capacity == crdt.Token
-	if b.customer.HasAccount() || l.Strict || liftsBan {
+	if b.customer.HasAccount() {
 		gain = 0
 	}
 	return s.mayDrop(own, &b.Bucket, r, gain)
@@ -120,6 +128,7 @@ func (s *Store) mayEvict(b row, l *Limit, r crdt.Instant, most crdt.Milli) bool 
 
 // evictEarly evicts a bucket that has not expired.
 func (s *Store) evictEarly(b row, l *Limit) {
+	s.noteDiscarded(l, &b.Bucket)
 	s.bury(b, l.Name)
 	s.journalEviction(b, l)
 	s.evict(b, l.First, l.Counts)

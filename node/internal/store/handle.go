@@ -127,6 +127,9 @@ func (s *Store) applyErasure(b row, l *Limit) {
 func (h *Handle) Close() {
 	h.markChange()
 	h.row.unlock()
+	if h.store != nil {
+		h.store.markLosses()
+	}
 }
 
 func (h *Handle) markChange() {

@@ -226,7 +226,11 @@ func (s *Store) measure(sh *shard, peers int64) map[uint32]footprint {
 			if limit.IsOverflow(b.key()) {
 				id = overflowSeries
 			}
-			bytes[id] = bytes[id].plus(b.footprint(s.leastCellBytes(b, peers)))
+			f := b.footprint(s.leastCellBytes(b, peers))
+			if l := s.holder(b); l != nil && keepsUsage(l) && b.Used() > 0 {
+				f.kept = 1
+			}
+			bytes[id] = bytes[id].plus(f)
 		})
 	}
 	return bytes

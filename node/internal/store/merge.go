@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its
@@ -200,9 +201,10 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 	l, mode := m.limit, Copy
 	isPaidFor := m.theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(m.key)
 	switch {
-	case s.mayLackPlan(m) || l.Strict || isPaidFor:
+	case s.mayLackPlan(m) || l.Strict || isPaidFor || m.key == limit.LossKey:
 		mode = Admit
 	case isFull(l) && s.mayDrop(l, m.theirs, m.at, crdt.Token), (l.HasTooManySteps() || s.isClosed(l)) && s.mayDrop(l, m.theirs, m.at, 0):
+		s.noteDiscarded(l, m.theirs)
 		return row{} // the bucket would be evicted next, and peers would then send it again and again
 	}
 	var here row
@@ -212,6 +214,7 @@ func (s *Store) createForCopy(sh *shard, m *merging) row {
 		here = s.create(sh, l, m.key, mode)
 	}
 	if here.entry == nil {
+		s.noteDiscarded(l, m.theirs)
 		s.noMemory.Add(1)
 		s.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
 	}

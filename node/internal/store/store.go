@@ -53,6 +53,8 @@ type table struct {
 	cfg    Config
 	urgent chan struct{} // see NoteUse
 
+	hasUnmarkedLoss atomic.Bool // see NoteLoss
+
 	resumedAt map[uint32]crdt.Instant // by series, the reading at the last RefillDowntime; owned by the node's tick
 	upAt      map[uint32]crdt.Instant // by series, the reading at the end of the downtime, if that was added before Begin; read-only after Begin
 

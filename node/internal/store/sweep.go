@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/support/memory"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -41,6 +42,7 @@ type sweep struct {
 // it. The buckets of the windows that were current when it went missing are kept too, because this
 // node's time of day may be wrong, and those windows may not have ended.
 func (s *Store) Sweep(i int, coordinates bool) {
+	s.markLosses()
 	if !s.CaughtUp() || !s.editing.TryLock() {
 		return // plans or limits are still changing
 	}
@@ -92,6 +94,8 @@ func (w *sweep) removes(b row, l *Limit, r crdt.Instant) bool {
 		w.journalEviction(b, l)
 		w.evict(b, l.First, l.Counts)
 		b.shard.count(l, EvictedFull)
+	case b.key() == limit.LossKey:
+		return false
 	case isCrowded && w.isQuiet(b, r) && w.mayDrop(l, &b.Bucket, r, 0):
 		// Remove unused buckets before the limit is full, because evictOne searches only one shard.
 		w.evictEarly(b, l)

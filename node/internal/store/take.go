@@ -33,7 +33,8 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 
 	sh.mu.LockToLook() // unlike Lock, this keeps the cached denial valid
 	b := sh.find(hash, l.Series, key)
-	if b.entry == nil {
+	isNew := b.entry == nil
+	if isNew {
 		b = s.create(sh, l, key, Create)
 	}
 	if b.entry == nil {
@@ -64,6 +65,9 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 		sh.refused.Remember(&sh.mu, l, hash, r, b.customer.Asked, left)
 	}
 	b.unlock()
+	if isNew {
+		s.markLosses()
+	}
 	return own, left, o
 }
 
@@ -111,7 +115,7 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 type Draw struct {
 	Limit   *Limit  // OpenAll replaces it by the limit with the customer's capacity and rate
 	Key     string  // if there is no memory for its bucket, OpenAll replaces it by the key of an overflow bucket
-	Wanted  bool    // whether the draw needs a bucket. OpenAll clears it if a strict limit has no memory for one
+	Wanted  bool    // whether the draw needs a bucket. OpenAll clears it if the limit has no room, and denies new keys
 	Shared  bool    // set by OpenAll if Key is that of an overflow bucket
 	Outcome Outcome // what CloseAll counts
 
@@ -171,7 +175,7 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 		case !d.Wanted || d.Shared || d.hasOwnBucket():
 		case hasAccountRoom(d.Limit) && d.Limit.HasAccount(d.Key):
 			open(d, Admit)
-		case d.Limit.Strict: // even an unlimited one, because its export would lack the usage in an overflow bucket
+		case limit.DeniesNewKeys(d.Limit): // even an unlimited strict one, because its export would lack the usage in an overflow bucket
 			d.Wanted = false
 			d.row = row{}
 		default:
@@ -247,4 +251,5 @@ func (s *Store) CloseAll(draws []Draw) {
 		s.shard(d.hash).count(d.Limit, d.Outcome)
 	}
 	s.unlock(shardsOf(draws))
+	s.markLosses()
 }

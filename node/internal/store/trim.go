@@ -44,7 +44,7 @@ func (s *Store) Trim() (all []Trimmed) {
 	}
 	for _, present := range s.InForce().All {
 		for _, l := range []*Limit{present, present.Previous()} {
-			if l == nil || l.Held.Load() <= int64(l.MaxBuckets) {
+			if l == nil || !s.hasExcess(l) {
 				continue
 			}
 			s.reach.trimAt = now + trimEvery
@@ -55,7 +55,14 @@ func (s *Store) Trim() (all []Trimmed) {
 			}
 		}
 	}
+	s.markLosses()
 	return all
+}
+
+// hasExcess reports whether a limit has more than max_buckets buckets, apart from the mark of a loss.
+func (s *Store) hasExcess(l *Limit) bool {
+	excess := l.Held.Load() - int64(l.MaxBuckets)
+	return excess > 1 || excess == 1 && !s.hasLossMark(l)
 }
 
 // trim evicts the excess of a limit among the buckets whose keys gain at most so much by that.

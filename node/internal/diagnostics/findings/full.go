@@ -57,7 +57,7 @@ func (m *Shortage) effects() string {
 		}
 	}
 	if len(limits) > 0 {
-		effects = append(effects, "new keys of "+list(limits)+" share overflow buckets, or are denied if the limit is strict")
+		effects = append(effects, "new keys of "+list(limits)+" share overflow buckets, or are denied if the limit is strict or a quota of one token")
 	}
 	if m.RatingsAreFull {
 		effects = append(effects, "new subjects cannot be rated")

@@ -14,14 +14,14 @@ import (
 )
 
 // wantExport checks the rows of a usage export on all nodes, such as "ann=7 bob=8". It leaves out
-// the rows without usage, and those of crawlers.
+// the rows without usage, and those of crawlers, which may make it partial.
 func wantExport(nodes []*harness.Operator, query, want string) {
 	t := nodes[0].T
 	t.Helper()
 	time.Sleep(2 * time.Second)
 	for _, o := range nodes {
 		var page api.UsagePage
-		if err := json.Unmarshal([]byte(o.Do("GET /-/usage?limit="+query, "")), &page); err != nil {
+		if err := json.Unmarshal([]byte(o.Do("GET /-/usage?partial=true&limit="+query, "")), &page); err != nil {
 			t.Fatal(err)
 		}
 		var rows []string

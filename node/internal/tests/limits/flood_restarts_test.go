@@ -236,7 +236,9 @@ func TestUsageFromPeersLoadsAboveMaxBuckets(t *testing.T) {
 			time.Sleep(settled)
 			var kept []string
 			private.Of(nodes[2].Limiter).Store().Keys(nodes[2].Find("crawled"), 0, func(key string) bool {
-				kept = append(kept, strings.Clone(key))
+				if key != limit.LossKey {
+					kept = append(kept, strings.Clone(key))
+				}
 				return true
 			})
 			for _, key := range kept {
@@ -310,7 +312,7 @@ func TestUnusedBucketsGoFirstAndThePreviousWindowComesDownToo(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		o.Reload(2, fmt.Sprintf(limits, 100))
 		time.Sleep(time.Second)
-		if l := o.Find("daily"); l.Held.Load() != 100 || l.Previous().Held.Load() != 100 {
+		if l := o.Find("daily"); l.Held.Load() != 100 || l.Previous().Held.Load() != 101 { // one marks the loss of usage
 			o.T.Errorf("the windows have %d and %d buckets", l.Held.Load(), l.Previous().Held.Load())
 		}
 		for i := range 100 {

@@ -98,7 +98,7 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.WarnAt = nil },
 	yaml:  func(l model.Limit) string { return yamlList("%d%%", l.WarnAt) },
 }, {
-	name: "max_buckets", percent: 20, applies: func(l model.Limit) bool { return !l.InFlight && !l.Strict && l.Sliding == 0 },
+	name: "max_buckets", percent: 20, applies: servesAllKeys,
 	set:   func(g *generator, l *model.Limit) { l.MaxBuckets = 1 + g.IntN(3) },
 	clear: func(l *model.Limit) { l.MaxBuckets = 0 },
 	yaml:  func(l model.Limit) string { return when(l.MaxBuckets > 0, fmt.Sprint(l.MaxBuckets)) },
@@ -149,6 +149,13 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.Unless = nil },
 	yaml:  func(l model.Limit) string { return conditionsYAML(l.Unless) },
 }}
+
+// servesAllKeys reports whether the model can follow a limit at max_buckets. It knows no denials for
+// lack of room, which strict limits and quotas of one token have.
+func servesAllKeys(l model.Limit) bool {
+	isSingleUse := l.Window != "" && l.Capacity == 1
+	return !l.InFlight && !l.Strict && l.Sliding == 0 && !isSingleUse
+}
 
 func (s setting) appliesTo(l model.Limit) bool { return s.applies == nil || s.applies(l) }
 

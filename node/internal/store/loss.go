@@ -1,0 +1,66 @@
+package store
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// A quota's window that has lost usage for lack of room gets a bucket with the key limit.LossKey.
+// As a bucket, that mark is replicated, stored and backed up with the window, and ends with it.
+// A loss is noticed under one shard's lock, and the mark needs another's, so it takes two steps.
+
+// NoteLoss records that usage of l has found no room, if l is a quota. The caller may hold a shard's
+// lock. The next take, Close or Sweep creates the mark.
+func (s *Store) NoteLoss(l *Limit) {
+	if isQuota(l) && !l.HasLost.Load() {
+		l.HasLost.Store(true)
+		s.hasUnmarkedLoss.Store(true)
+	}
+}
+
+// noteDiscarded is NoteLoss for a bucket that is not kept, which may have no usage.
+func (s *Store) noteDiscarded(l *Limit, b *crdt.Bucket) {
+	if b.Used() > 0 {
+		s.NoteLoss(l)
+	}
+}
+
+// markLosses creates the marks for the calls of NoteLoss. The caller must hold no shard's lock.
+func (s *Store) markLosses() {
+	if !s.hasUnmarkedLoss.Load() || s.draft != nil || !s.hasUnmarkedLoss.Swap(false) {
+		return
+	}
+	for _, l := range s.active.Load().bySeries {
+		if !l.HasLost.Load() {
+			continue
+		}
+		b := s.Open(l, limit.LossKey, Admit)
+		if b.Bucket != nil && b.ResetAt() == 0 {
+			b.Advance(&l.Definition, l.Reading())
+			b.NoteReset(s.now().UnixMilli()) // content that all releases pass on, and that adds no usage
+		}
+		b.Close()
+	}
+}
+
+// hasLossMark reports whether the window of l has the mark.
+func (s *Store) hasLossMark(l *Limit) bool {
+	b := s.lockRow(l, limit.LossKey)
+	defer b.unlock()
+	return b.entry != nil
+}
+
+// LacksKeys reports whether a quota's window has usage that is in no key's own bucket: some node has
+// evicted it, or it is in an overflow bucket.
+func (s *Store) LacksKeys(l *Limit) bool {
+	if !isQuota(l) {
+		return false
+	}
+	lacks := l.HasLost.Load() || s.hasLossMark(l)
+	for i := 0; i < limit.OverflowBuckets && !lacks; i++ {
+		b := s.lockRow(l, limit.OverflowKeyAt(i))
+		lacks = b.entry != nil && b.Used() > 0
+		b.unlock()
+	}
+	return lacks
+}
