@@ -70,6 +70,15 @@ func SetVoters(n Node, count int) {
 	testhook.Parts(n).(interface{ SetVoters(int) }).SetVoters(count)
 }
 
+// Reload applies a config file as POST /-/reload does. A node in virtual time has no file of its own, because a watch would stop the clock.
+func Reload(n Node, path string) error {
+	type reloader interface {
+		ReloadFrom(path string, force bool) ([]string, error)
+	}
+	_, err := testhook.Parts(n).(reloader).ReloadFrom(path, false)
+	return err
+}
+
 // Handler returns the HTTP API of a node that has no listeners.
 func Handler(n Node) (http.Handler, error) {
 	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()

@@ -30,7 +30,7 @@ var sample = []string{
 	"TestThreeNodesAndAPartition", "TestOneOfThreeIsCutOff", "TestSimulation", "TestQuotasAndGroups", "TestUsageEqualsTheLedger",
 	"TestStrictLimitsHoldUnderRandomFaults", "TestStrictLimitsHoldWhenNodesStart", "TestStrictHistoriesAreLinearizable",
 	"TestReplacingAllNodesOverSlowLinksLosesNothing", "TestASlowStoreLosesNothing", "TestSlowDisksLoseNothing",
-	"TestStartsWithoutTheStore", "TestStartsWithoutTheOnlyCopy",
+	"TestStartsWithoutTheStore", "TestStartsWithoutTheOnlyCopy", "TestWhatWasAcknowledgedSurvives",
 }
 
 // play runs a story in virtual time, on links of 5 ms.

@@ -2,9 +2,9 @@ package sim_test
 
 import "testing"
 
-// strictBreakages are source edits that each remove one rule of the protocol of strict limits, or
-// of a start. The field story names the test that must then fail, and the field law is text that
-// its failure must contain.
+// strictBreakages are source edits that each remove one rule of the protocol of strict limits, of
+// a start, or of durability. The field story names the test that must then fail, and the field law
+// is text that its failure must contain.
 var strictBreakages = []breakage{
 	// The log.
 	{name: "publishing before the commit", law: "misbilled: ", story: "TestAnInvoiceOmitsARefundedTake",
@@ -87,6 +87,22 @@ var strictBreakages = []breakage{
 		file: "gossip/protocol/stores.go", from: "l.Unread = unread &^ l.stores.all", to: "_ = unread"},
 	{name: "a backup stands in for nobody", law: "no export: ", story: "TestIncompleteHasOneMeaning",
 		file: "node/internal/lifecycle/data.go", from: " || s.HasBackup", to: ""},
+
+	// What was acknowledged.
+	{name: "usage waits for a snapshot", law: "wrong usage: ", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/internal/storage/usage.go", from: "if !hasChanged || ", to: "if true || !hasChanged || "},
+	{name: "a write needs no majority", law: "wrong payment: ", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/internal/durable/majority.go", from: "return ctx.Value(withoutMajorityKey{}) == nil", to: "return false"},
+	{name: "a temporary value ends a permanent one", law: "wrong account: ", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/internal/account/temporary.go", from: "return isTemporary && !c.Replace", to: "return false && isTemporary"},
+	{name: "any edit applies", law: "lost limit: ", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/agreement/guard.go", from: "return d.AffectsData() && !a.excuses(e, d.Old.Name)", to: "return false"},
+	{name: "a name in discard excuses every edit", law: "of the spare quota", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/agreement/discard.go", from: " && !isStale && ", to: " && (true || isStale) && "},
+	{name: "an export ignores members that it lacks", law: "wrong usage: the export", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/internal/completeness/members.go", from: "if m.Node == s.Settings.Node {", to: "if !s.reaches(m) {"},
+	{name: "tombstones wait for nobody", law: "wrong account: ", story: "TestWhatWasAcknowledgedSurvives",
+		file: "node/plan/erase.go", from: "if c.Acknowledged != nil {", to: "if false {"},
 
 	// The strict clock.
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",
