@@ -226,7 +226,7 @@ func (c *lifeCycle) metrics() []prometheus.Collector {
 			Name: "openclaw_load_stalled", Help: "1 if the node's disk or a reachable member has data that the node lacks, and nothing arrives.",
 		}, func() float64 { return oneIf(c.status().Data() == lifecycle.Stalled) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "openclaw_data_incomplete", Help: "1 if the node has started without a store or members that may have more data.",
+			Name: "openclaw_data_incomplete", Help: "1 if the node has started with damaged files, or without a store or members that may have more data.",
 		}, func() float64 { return oneIf(c.reportedGap().Exists()) }),
 	}
 }

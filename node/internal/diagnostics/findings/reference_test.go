@@ -32,7 +32,7 @@ var meanings = map[string]string{
 	"clock_skew":           fmt.Sprintf("Clocks differ by more than %d ms.", maxSkew.Milliseconds()),
 	"config_drift":         "The config file differs from the active limits.",
 	"config_rejected":      "The config file could not be reloaded.",
-	"data_incomplete":      "This node has started without a store or members that may have more data.",
+	"data_incomplete":      "This node has started with damaged files, or without a store or members that may have more data.",
 	"load_stalled":         "This node lacks data, and nothing arrives from its disk or a reachable member.",
 	"disk_failing":         "A member's disk cannot store strict limits.",
 	"disk_slow":            "A member's disk syncs slowly.",
