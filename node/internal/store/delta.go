@@ -172,7 +172,7 @@ func (d deltas) walkMarked(visit func(row), goOn func() bool) {
 		var positions []uint32
 		d.visitShard(i, func(_ *shard, c *changes) { positions = c.Items(d.track) })
 		for some := range slices.Chunk(positions, stride) {
-			d.store.shards[i].visit(some, visit)
+			d.visit(&d.store.shards[i], some, visit)
 			if !goOn() {
 				return
 			}
@@ -180,10 +180,15 @@ func (d deltas) walkMarked(visit func(row), goOn func() bool) {
 	}
 }
 
-// visit calls f for the buckets at some positions.
-func (s *shard) visit(positions []uint32, f func(row)) {
+// visit calls f for the buckets at up to stride positions of a shard.
+func (c *Collection) visit(s *shard, positions []uint32, f func(row)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	entries := make([]*entry, 0, stride)
+	for _, pos := range positions {
+		entries = append(entries, s.at(pos))
+	}
+	c.prefetchEntries(entries)
 	for _, pos := range positions {
 		if b := s.row(pos); b.live() {
 			f(b)

@@ -33,6 +33,11 @@ const (
 	overflowSeries = math.MaxUint32 // under which Measure counts the overflow buckets of all limits
 
 	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
+
+	// Below roomyLoad, only one in roomyPace calls of Measure visits an unchanged shard. Buckets
+	// would have to grow to four times their size in between to fill the node.
+	roomyLoad = 0.25
+	roomyPace = 4
 )
 
 // footprint is the size of some buckets in bytes. See memory.Sizes.
@@ -50,6 +55,7 @@ type meter struct {
 	budget *memory.Budget
 	inUse  atomic.Pointer[[]series] // the series that have buckets; unlike the catalog, it needs no lock
 	turn   int                      // the shard to visit even if its number of buckets is the same
+	calls  int                      // of Measure
 	shards [Shards]struct {
 		buckets int32
 		bytes   map[uint32]footprint // by series
@@ -165,10 +171,14 @@ func (e *entry) footprint(leastCells int64) footprint {
 }
 
 // Measure returns the size of each limit's buckets. Unless all is true, it visits only the shards
-// that have grown or shrunk, and one other. So takes need not count bytes. Calls must not overlap.
+// that have grown or shrunk, and up to one other. So takes need not count bytes. Calls must not overlap.
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
-	m.turn = (m.turn + 1) % Shards
+	m.calls++
+	hasTurn := all || m.calls%roomyPace == 0 || s.Budget().Usage().Load >= roomyLoad
+	if hasTurn {
+		m.turn = (m.turn + 1) % Shards
+	}
 	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, Besides: map[memory.Table]int64{}, Kept: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
 	peers := int64(max(0, len(s.cfg.View().Members)-1))
 	bySeries := map[uint32]footprint{}
@@ -180,7 +190,8 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sizes.Added.Own += sh.added.Own
 		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
-		if all || i == m.turn || max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare {
+		hasChanged := max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare
+		if all || hasChanged || hasTurn && i == m.turn {
 			last.buckets, last.bytes = buckets, s.measure(sh, peers)
 		}
 		for id, bytes := range last.bytes {
@@ -220,19 +231,29 @@ func (s *Store) Measure(all bool) memory.Sizes {
 // measure returns the size of a shard's buckets by series.
 func (s *Store) measure(sh *shard, peers int64) map[uint32]footprint {
 	bytes := map[uint32]footprint{}
+	last := uint32(overflowSeries) // neighbors tend to be of one series, and the map would double the cost
+	isKept := false                // keepsUsage of that series
+	var sum footprint              // of the buckets that are not in bytes yet
 	for from, more := uint32(0), true; more; from += stride {
 		more = sh.walk(from, func(b row) {
 			id := b.series
 			if limit.IsOverflow(b.key()) {
 				id = overflowSeries
 			}
+			if id != last {
+				bytes[last] = bytes[last].plus(sum)
+				last, sum = id, footprint{}
+				l := s.active.Load().bySeries[b.series]
+				isKept = l != nil && keepsUsage(l)
+			}
 			f := b.footprint(s.leastCellBytes(b, peers))
-			if l := s.holder(b); l != nil && keepsUsage(l) && b.Used() > 0 {
+			if isKept && !b.is(setAside) && b.Used() > 0 {
 				f.kept = 1
 			}
-			bytes[id] = bytes[id].plus(f)
+			sum = sum.plus(f)
 		})
 	}
+	bytes[last] = bytes[last].plus(sum)
 	return bytes
 }
 

@@ -120,7 +120,7 @@ func (c *Collection) evictReplayed(id bucketID) {
 		return
 	}
 	delete(c.replayed, id)
-	c.store.shards[at>>localBits].visit([]uint32{at & posMask}, func(b row) {
+	c.visit(&c.store.shards[at>>localBits], []uint32{at & posMask}, func(b row) {
 		l := c.store.holder(b)
 		isSame := l != nil && familyOf(b.entry) == c.family && idOf(l.Name, b.key(), &b.Bucket) == id
 		if isSame && b.Gen == l.First && b.ToppedUp() == 0 {
