@@ -39,9 +39,9 @@ func TestSeedFixesTheShardsAndSnapshotsOfANode(t *testing.T) {
 	}
 }
 
-// storedFiles counts the entries in the subdirectories of the current node's data directory.
+// storedFiles counts the snapshot files in the current node's data directory.
 func (w *world) storedFiles() int {
-	files, err := filepath.Glob(filepath.Join(w.node().Config.DataDir, "*", "*"))
+	files, err := filepath.Glob(filepath.Join(w.node().Config.DataDir, "snapshots", "*"))
 	w.check(err)
 	return len(files)
 }

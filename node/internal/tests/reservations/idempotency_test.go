@@ -298,3 +298,25 @@ groups: {g: [a, b]}`
 		n.Want("GET /v1/buckets/a/acme", `"used":30,`)
 	})
 }
+
+// A crash keeps both a charge and its idempotency key, or neither, so the retry counts once.
+func TestARetryAfterACrashCountsOnce(t *testing.T) {
+	harness.Story(t, 1, fmt.Sprintf(keyedLimits, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		for i := range 20 {
+			a.Want("POST /v1/charge/quota/acme?cost=7", `"again":false`, fmt.Sprint(i))
+			time.Sleep(100 * time.Millisecond)
+		}
+		a.Want("POST /v1/charge/quota/acme?cost=7", `"again":false`, "20")
+		a.Crash()
+		a.Start()
+		for i := range 21 {
+			want := "^200 "
+			if i <= 10 {
+				want = `"again":true`
+			}
+			a.Want("POST /v1/charge/quota/acme?cost=7", want, fmt.Sprint(i))
+		}
+		a.WantUsage("org=acme", 21*7, 0)
+	})
+}

@@ -2,6 +2,7 @@ package reservations
 
 import (
 	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -65,6 +66,11 @@ func (u unreplicated) wantEverywhere(status string, used float64) {
 func TestRepeatedSettlementIsRejectedIfTheOwnerReturnsWithoutTheReservation(t *testing.T) {
 	withUnreplicated(t, func(t *testing.T, u unreplicated) {
 		harness.Kill(u.owner.Machine)
+		for _, name := range []string{"journal", "journal.manifest"} { // as if it had crashed before its next write
+			if err := os.RemoveAll(u.owner.Config.DataFile(name)); err != nil {
+				t.Fatal(err)
+			}
+		}
 		u.owner.Start()
 		u.heal()
 		u.wantEverywhere("^410 .*no node has a record", 0)
