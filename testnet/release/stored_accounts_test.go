@@ -114,7 +114,7 @@ func checkPreviousWindow(t *testing.T, n *process.Node) {
 		"previous": {{"org-0", 100, 25}, {"org-1", 101, 0}, {"org-2", 102, 0}},
 	} {
 		var is struct{ Usage []usage }
-		n.Get("/-/usage?limit=era&window="+window, &is)
+		n.Get("/-/usage?partial=true&limit=era&window="+window, &is) // some fixtures have a member that has crashed
 		slices.SortFunc(is.Usage, func(a, b usage) int { return strings.Compare(a.Key, b.Key) })
 		if !slices.Equal(is.Usage, want) {
 			t.Errorf("%s: the usage of the %s window is %v, want %v", n.Node, window, is.Usage, want)
@@ -184,9 +184,9 @@ func checkLimitsFile(t *testing.T) {
 	f, _ := readBudgets(t, thirdRelease, "stopped", time.Minute)
 	f.limits = strings.NewReplacer("version: 1", "version: 2", "name: offer", "name: renamed").Replace(f.limits)
 	n := f.startOnDisks(t, "stopped")[0]
-	n.Eventually(patience, "warns that the limit offer is gone", func() bool {
+	n.Eventually(patience, "rejects the file, which lacks the limit offer", func() bool {
 		return slices.ContainsFunc(strings.Split(n.Logs(), "\n"), func(line string) bool {
-			return strings.Contains(line, "WARN") && strings.Contains(line, "offer")
+			return strings.Contains(line, "ERROR") && strings.Contains(line, "limit offer: it is removed or renamed")
 		})
 	})
 }

@@ -145,7 +145,7 @@ func (want *storedBudgets) compare(t *testing.T, n *process.Node) {
 		Customers []struct{ Customer, Plan, Blocked string }
 		Ratings   []rating
 	}
-	if !n.Get("/-/plans", &list) || !n.Get("/v1/ratings?top=100", &list) {
+	if !n.Get("/-/plans?partial=true", &list) || !n.Get("/v1/ratings?top=100", &list) {
 		t.Errorf("%s does not list its customers and ratings", n.Node)
 	}
 	customers, votes := map[string]storedCustomer{}, map[string][2]int{}

@@ -101,5 +101,5 @@ func errWouldEnd(what string, until crdt.Stamp) error {
 		lasts = "lasts until " + until.Time().UTC().Format(time.RFC3339)
 	}
 	return &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApplied, Detail: fmt.Sprintf(
-		"the customer's %s %s, and would not return after this shorter one; to replace it anyway, add replace=true, or --replace to the command", what, lasts)}
+		"the customer's %s %s, and would not return after this shorter one, so nothing was changed; to replace it anyway, add replace=true, or --replace to the command", what, lasts)}
 }

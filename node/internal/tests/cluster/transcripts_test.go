@@ -85,6 +85,9 @@ func (s *transcript) event(name string, do func(), lasts time.Duration) {
 }
 
 func (s *transcript) stop() {
+	if len(s.peers) > 0 { // so that the last round of gossip does not race with one of memberlist
+		time.Sleep(60 * time.Millisecond)
+	}
 	ended := make(chan error, 1)
 	s.event("stop", func() { go func() { ended <- s.End() }() }, 3*time.Second)
 	s.lines = append(s.lines, fmt.Sprint("# Run returns ", <-ended))
