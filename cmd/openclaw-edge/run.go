@@ -20,8 +20,8 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/internal/datadir"
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 // run is the node's life, from flags to SIGTERM.
@@ -138,7 +138,7 @@ func (f *flags) config() (config.Config, []string, error) {
 	}
 	c.Insecure = fileErr != nil // the error may be the reason why the file has no keys
 	flagErr := f.apply(&c)
-	return c, warnings, errors.Join(fileErr, flagErr, access.Check(&c))
+	return c, warnings, errors.Join(fileErr, flagErr, tools.CheckTokens(&c))
 }
 
 // apply lays the flags over c, and checks the result.

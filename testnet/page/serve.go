@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/node/access"
-	nodepage "github.com/openclaw/edge/node/page"
+	"github.com/openclaw/edge/node/nodetest/inside"
+	"github.com/openclaw/edge/node/tools"
 )
 
 // Assets is the page's files. Reports plot with the same charts.
@@ -39,7 +39,7 @@ func (h *hub) handler() http.Handler {
 	})
 	mux.Handle("GET /assets/", http.FileServerFS(Assets))
 	mux.HandleFunc("GET /page/{file}", func(w http.ResponseWriter, r *http.Request) {
-		if !nodepage.Serve(w, r.PathValue("file")) {
+		if !inside.ServePageFile(w, r.PathValue("file")) {
 			http.NotFound(w, r)
 		}
 	})
@@ -78,7 +78,7 @@ func guard(next http.Handler) http.Handler {
 		head.Set("Referrer-Policy", "no-referrer")
 		head.Set("Cache-Control", "no-cache")
 		switch {
-		case !access.Loopback(r.Host):
+		case !tools.IsLoopback(r.Host):
 			problem(w, http.StatusForbidden, "this page is available only on this machine; open http://127.0.0.1:PORT or http://localhost:PORT")
 		case r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") != "navigate":
 			problem(w, http.StatusForbidden, "this request came from another website; open the testnet page directly")

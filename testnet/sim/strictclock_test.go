@@ -15,7 +15,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -130,9 +130,9 @@ func (c *strictCluster) startWithWrongWallClock() *sim.Machine {
 	text, err := os.ReadFile(path)
 	must(c.t, err)
 	var file struct {
-		Refill   refill.Saved `json:"refill"`
-		Sum      string       `json:"sum"`
-		Manifest bool         `json:"manifest"`
+		Refill   inside.SavedClock `json:"refill"`
+		Sum      string            `json:"sum"`
+		Manifest bool              `json:"manifest"`
 	}
 	must(c.t, json.Unmarshal(text, &file))
 	isOnlyOne := !slices.ContainsFunc(c.Up(), hasWrongWallClock) // the median corrects one wrong clock among three

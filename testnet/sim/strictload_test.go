@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -227,7 +226,7 @@ func (c *strictCluster) isKilled(n *node.Node) bool {
 	return slices.Contains(c.killed, n)
 }
 
-func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d limiter.Decision) {
+func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d node.Decision) {
 	var err error
 	start, end := c.timed(func() { d, err = n.Take(limit, key, cost) })
 	if err != nil {
@@ -266,7 +265,7 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 		expires = min(expires, c.Now()+ttl) // a renewal that is not confirmed may still take effect, and shorten the reservation
 		c.timed(func() {
 			n := c.anyNode(random)
-			r, err := n.Renew(id, ttl, func(*limiter.Limit) (int64, error) { return 0, nil })
+			r, err := n.Renew(id, ttl, func(*node.Limit) (int64, error) { return 0, nil })
 			if renewed = err == nil && !c.isKilled(n) && c.Now() < expires; renewed { // a client stops when its reservation expires
 				accept(r.ID, r.Expires)
 			}

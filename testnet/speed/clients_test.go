@@ -22,10 +22,9 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/client"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -164,8 +163,7 @@ func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url st
 		t.Fatal(err)
 	}
 	tap := &tap{Listener: tcp}
-	fast := lane.Listen(lane.Config{Listener: tap, Handler: forwardTo(nodeAddr), Paths: httpapi.FastPaths(), State: func(net.Conn, http.ConnState) {},
-		Timeout: time.Minute, Idle: time.Minute, Log: slog.Default()})
+	fast := inside.ListenFast(tap, forwardTo(nodeAddr))
 	var left sync.WaitGroup
 	hasLeft := false
 	left.Go(func() {

@@ -28,8 +28,8 @@ import (
 	"github.com/caddyserver/caddy/v2"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 const appName = "openclaw_edge"
@@ -127,7 +127,7 @@ func (a *App) Provision(ctx caddy.Context) error {
 	}
 	// This is only a warning, because a running node keeps its tokens, and `caddy validate` rarely
 	// has the service's environment.
-	if err := access.Check(&cfg); err != nil {
+	if err := tools.CheckTokens(&cfg); err != nil {
 		a.log.Warn("Caddy cannot start with this config file and environment", "err", err)
 	}
 	a.watchServers(ctx)

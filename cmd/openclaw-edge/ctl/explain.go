@@ -11,8 +11,8 @@ import (
 
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 type explainCmd struct {
@@ -47,8 +47,7 @@ func (c *explainCmd) Run(s *session) error {
 	if err != nil {
 		return err
 	}
-	request := caller.Direct(r)
-	limits, err := caller.Explain(cfg, c.Limit, &request)
+	limits, err := tools.Explain(cfg, c.Limit, r)
 	if err != nil {
 		return err
 	}
@@ -70,7 +69,7 @@ func (c *explainCmd) Run(s *session) error {
 	return nil
 }
 
-func verdictOf(e *caller.Explanation) string {
+func verdictOf(e *tools.Explanation) string {
 	switch {
 	case !e.Applies:
 		return "skipped"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/cmd/cli"
-	"github.com/openclaw/edge/node/observe"
+	"github.com/openclaw/edge/node/tools"
 )
 
 type observeCmd struct {
@@ -50,7 +50,7 @@ func (c *observeCmd) Run(s *session) error {
 	defer cancel()
 	defer context.AfterFunc(signaled, func() { time.AfterFunc(s.timeout, cancel) })()
 	s.ctx = sending
-	err = observe.Run(signaled, observe.Options{
+	err = tools.Observe(signaled, tools.ObserveOptions{
 		Log: os.Stdin, Fields: fields, Format: c.Format,
 		Post:     func(body []byte) ([]byte, bool, error) { return c.post(s, body) },
 		Warn:     func(message string) { s.warn("%s", message) },

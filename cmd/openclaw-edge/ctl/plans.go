@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/tools"
 )
 
 type planCmd struct {
@@ -242,7 +242,7 @@ func (c *planListCmd) Run(s *session) error {
 		filter += "&partial=true"
 	}
 	var rows sortedRows
-	var asCSV plan.CSVEncoder
+	var asCSV tools.PlanEncoder
 	var asTable customerTable
 	hasOrphans := false
 	s.allowCatchUp()

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/replay"
+	"github.com/openclaw/edge/node/tools"
 )
 
 type replayCmd struct {
@@ -59,7 +59,7 @@ func (c *replayCmd) Run(s *session) error {
 		}
 	}
 	stop := s.progress(files.status)
-	report, err := s.replay(cfg, replay.Options{Logs: files.logs, Limit: c.Limit, Top: c.Top, Format: c.Format, Fields: fields})
+	report, err := s.replay(cfg, tools.ReplayOptions{Logs: files.logs, Limit: c.Limit, Top: c.Top, Format: c.Format, Fields: fields})
 	stop()
 	if err != nil {
 		return err
@@ -67,13 +67,13 @@ func (c *replayCmd) Run(s *session) error {
 	return s.showReplay(report)
 }
 
-// replay calls replay.Run, and returns on Ctrl-C even if Run is still blocked reading standard input.
-func (s *session) replay(cfg config.Config, o replay.Options) (*replay.Report, error) {
-	var report *replay.Report
+// replay calls tools.Replay, and returns on Ctrl-C even if that is still blocked reading standard input.
+func (s *session) replay(cfg config.Config, o tools.ReplayOptions) (*tools.ReplayReport, error) {
+	var report *tools.ReplayReport
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		report, err = replay.Run(s.ctx, cfg, o)
+		report, err = tools.Replay(s.ctx, cfg, o)
 		done <- err
 	}()
 	select {
@@ -106,7 +106,7 @@ func parseFields(flags []string) (map[string]string, error) {
 
 // logFiles is the open logs of a replay.
 type logFiles struct {
-	logs  []replay.Log
+	logs  []tools.ReplayLog
 	files []*os.File
 	infos []os.FileInfo
 	read  byteCount
@@ -132,7 +132,7 @@ func (f *logFiles) open(path string) (err error) {
 		return usageError{fmt.Errorf("%s is given twice, which would double its requests", label)}
 	}
 	f.infos = append(f.infos, info)
-	f.logs = append(f.logs, replay.Log{Name: label, Reader: io.TeeReader(file, &f.read)})
+	f.logs = append(f.logs, tools.ReplayLog{Name: label, Reader: io.TeeReader(file, &f.read)})
 	return nil
 }
 

@@ -9,14 +9,14 @@ import (
 	"unicode"
 	"unicode/utf16"
 
-	"github.com/openclaw/edge/node/replay"
+	"github.com/openclaw/edge/node/tools"
 )
 
 const histogramWidth = 40
 
 // showReplay writes the report to standard output, and formats, skipped lines and warnings to
 // standard error.
-func (s *session) showReplay(r *replay.Report) error {
+func (s *session) showReplay(r *tools.ReplayReport) error {
 	if s.json {
 		body, err := json.Marshal(r)
 		if err != nil {
@@ -39,7 +39,7 @@ func (s *session) showReplay(r *replay.Report) error {
 	return nil
 }
 
-func (s *session) showReplayTables(r *replay.Report) {
+func (s *session) showReplayTables(r *tools.ReplayReport) {
 	s.say("%s, %d skipped, %d late", Plural(r.Lines, "line"), r.Skipped, r.Late)
 	for _, l := range r.Limits {
 		s.say("\n%s: %d of %s denied, %d unknown", l.Limit, l.Denied, Plural(l.Requests, "request"), l.Unknown)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/node/replay"
+	"github.com/openclaw/edge/node/tools"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/tier"
 )
@@ -167,7 +167,7 @@ func (w *proxiedAPI) deniedInReplay(log string) (keys []string) {
 	w.write("bans.yaml", bansOfTheTest)
 	out, err := exec.CommandContext(w.Context(), process.Binary(w), "replay", log, "--config", filepath.Join(w.dir, "bans.yaml"),
 		"--limit", "scans", "-n", "100", "-o", "json").Output()
-	var report replay.Report
+	var report tools.ReplayReport
 	if err != nil || json.Unmarshal(out, &report) != nil || len(report.Limits) != 1 {
 		w.Fatalf("%v: %s", err, out)
 	}

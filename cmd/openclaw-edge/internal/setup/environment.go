@@ -11,8 +11,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 const (
@@ -110,7 +110,7 @@ func (g *generator) checkEnvironment(name string) error {
 			*variable = ""
 		}
 	}
-	return access.Check(&c)
+	return tools.CheckTokens(&c)
 }
 
 // checkFlags validates the variables that stand for a node's flags.

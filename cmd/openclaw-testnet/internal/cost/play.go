@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/local"
 )
@@ -96,7 +95,7 @@ func (p *player) call(t *target, r request, out *outcome) {
 	time.Sleep(t.hold)
 	if n := p.route(r); n != nil {
 		// If this fails, the slot stays taken until its TTL ends, which is a part of the fault's cost.
-		_, _ = n.SettleTogether(result.ID, func(*limiter.Limit) (int64, error) { return t.cost, nil })
+		_, _ = n.SettleTogether(result.ID, func(*node.Limit) (int64, error) { return t.cost, nil })
 	}
 }
 

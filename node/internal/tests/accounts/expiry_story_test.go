@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account/plancsv"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -175,7 +175,7 @@ func TestAnExportKeepsTheExpiryOfAnOverride(t *testing.T) {
 		if err := json.Unmarshal([]byte(harness.NewOperator(a.Machine).Do("GET /-/plans", "")), &list); err != nil {
 			t.Fatal(err)
 		}
-		if err := plan.WriteCSV(&file, list.Customers); err != nil {
+		if err := plancsv.Write(&file, list.Customers); err != nil {
 			t.Fatal(err)
 		}
 		a.OK("DELETE /-/plans/org=acme", "POST /-/plans "+file.String())

@@ -1,0 +1,49 @@
+// Package tools has what this repository's commands need of a node's implementation, which they
+// cannot import. It is not for other programs, and any release may change it.
+//
+// It links no running node, so that openclawctl stays small.
+package tools
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/accesslog/observe"
+	"github.com/openclaw/edge/node/internal/accesslog/replay"
+	"github.com/openclaw/edge/node/internal/account/plancsv"
+)
+
+// The arguments and results of this package's functions.
+type (
+	ReplayOptions  = replay.Options
+	ReplayLog      = replay.Log
+	ReplayReport   = replay.Report
+	ObserveOptions = observe.Options
+	Explanation    = caller.Explanation
+)
+
+// PlanEncoder writes customers in the format that POST /-/plans imports.
+type PlanEncoder = plancsv.Encoder
+
+// Replay plays access logs against the limits of a config, and reports whom they would deny. It
+// needs no node, and writes no file.
+func Replay(ctx context.Context, cfg config.Config, o ReplayOptions) (*ReplayReport, error) {
+	return replay.Run(ctx, cfg, o)
+}
+
+// Observe reports the responses in a live access log to a node, until the log ends or ctx is canceled.
+func Observe(ctx context.Context, o ObserveOptions) error { return observe.Run(ctx, o) }
+
+// Explain says how each limit of a group treats a request, or all limits if name is empty.
+func Explain(cfg config.Config, name string, r *http.Request) ([]Explanation, error) {
+	return caller.Explain(cfg, name, new(caller.Direct(r)))
+}
+
+// CheckTokens returns what is wrong with the tokens that a config names.
+func CheckTokens(c *config.Config) error { return access.Check(c) }
+
+// IsLoopback reports whether HOST or HOST:PORT names only this machine, without a name server.
+func IsLoopback(host string) bool { return access.Loopback(host) }

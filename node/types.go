@@ -1,0 +1,13 @@
+package node
+
+import "github.com/openclaw/edge/node/limiter"
+
+// ErrUnknownLimit is wrapped by the error for a name that is neither a limit nor a group.
+var ErrUnknownLimit = limiter.ErrUnknownLimit
+
+type (
+	// Limit is an active limit.
+	Limit = limiter.Limit
+	// Decision is the result of a take.
+	Decision = limiter.Decision
+)
