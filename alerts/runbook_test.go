@@ -62,7 +62,7 @@ func TestTheRunbookNamesWhatExists(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []struct{ named, in, as string }{
-		{"`((?:GET|POST) /[^\\s?`]*)", strings.ReplaceAll(read(t, filepath.Join("..", "node", "httpapi", "route.go")), `", "`, " "), `{"NAME"`},
+		{"`((?:GET|POST) /[^\\s?`]*)", strings.ReplaceAll(read(t, filepath.Join("..", "node", "internal", "frontend", "httpapi", "route.go")), `", "`, " "), `{"NAME"`},
 		{"`openclaw-edge ([a-z]+)", string(help), "\n  NAME "},
 		{"`(refill_rate|max_buckets|on_partition|snapshot_every|lease|keys|version|cluster)\\b", read(t, filepath.Join("..", "node", "config", "schema.go")), `yaml:"NAME"`},
 	} {

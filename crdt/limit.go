@@ -10,7 +10,7 @@ import (
 // Policy is what a partition does to a limit, and so which refill clock its buckets live on.
 type Policy uint8
 
-// The policies; node/refill/DESIGN.md has their clocks.
+// The policies; node/internal/clock/refill/DESIGN.md has their clocks.
 const (
 	Quorum   Policy = iota // a side without a majority stops refilling
 	Share                  // each side refills at (its members)/n

@@ -27,7 +27,7 @@ func terms(capacity Milli, r Rate) *Definition {
 	return &d
 }
 
-// replica is one node's copy of one bucket, as node/limiter keeps it.
+// replica is one node's copy of one bucket, as node/internal/limiter keeps it.
 type replica struct {
 	terms  *Definition
 	writer Writer

@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // Node promotes Credit and TopUp from its embedded Limiter, which calls the functions below.

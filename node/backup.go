@@ -14,16 +14,16 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/request/errcode"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/replica"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // The replica.Kind.ID of each collection in a backup.

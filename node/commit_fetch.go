@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // A request of peerapi.MethodAccounts is a list of ledger.Who. The response is the number of those

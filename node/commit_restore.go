@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/durable/backup"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // commitRestored waits until a majority has the accounts and top-ups that a restore has merged.

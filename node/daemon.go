@@ -1,13 +1,13 @@
 package node
 
 import (
-	"github.com/openclaw/edge/node/agreement"
-	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/core/preview"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
+	"github.com/openclaw/edge/node/internal/limit/agreement"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/server"
-	"github.com/openclaw/edge/node/internal/settings/preview"
-	"github.com/openclaw/edge/node/internal/settings/reload"
+	"github.com/openclaw/edge/node/internal/server/reload"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // This file gives package server what its listeners and its reloads need of the node.

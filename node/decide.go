@@ -8,10 +8,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/inbound"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/decision/inbound"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // Op is what a Request does.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/support/startup"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 

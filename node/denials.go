@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/support/private"
 )
 

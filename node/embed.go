@@ -15,14 +15,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/decision/headers"
+	"github.com/openclaw/edge/node/internal/decision/inbound"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
-	"github.com/openclaw/edge/node/internal/request/inbound"
 	"github.com/openclaw/edge/node/internal/support/guarded"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/middleware"
 )
 

@@ -7,9 +7,9 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/replica"
 )
 
 // gossipState is the node's data as a gossip.State. It adds the optional methods that only buckets

@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/settings/datachange"
 	"github.com/openclaw/edge/node/internal/support/private"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts,

@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/gossip/protocol"
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/internal/support/startup"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
 )
 
 // This file gathers the facts for lifecycle.Data, and tells gossip, callers and operators the result.

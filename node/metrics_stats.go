@@ -5,8 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // statsCollector makes all series of a scrape at once, so that they agree with each

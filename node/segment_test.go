@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/replica/replicatest"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/replica"
-	"github.com/openclaw/edge/node/replica/replicatest"
 	"github.com/openclaw/edge/persist/segment"
 )
 

@@ -1,9 +1,9 @@
 package node
 
 import (
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/storage"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/replica"
 )
 
 // slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding

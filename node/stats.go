@@ -6,8 +6,8 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // Stats is what a scrape needs. It walks the table in strides: takes hardly wait.

@@ -1,6 +1,6 @@
 package node
 
-import "github.com/openclaw/edge/node/limiter"
+import "github.com/openclaw/edge/node/internal/limiter"
 
 // ErrUnknownLimit is wrapped by the error for a name that is neither a limit nor a group.
 var ErrUnknownLimit = limiter.ErrUnknownLimit

@@ -8,9 +8,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/webhook"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 func (n *Node) newWebhooks() *webhook.Sender {

@@ -145,7 +145,7 @@ test_lint() {
 }
 
 test_packages() {
-	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/page|testnet/internal/(clients|frameworks))$'
+	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/internal/frontend/page|testnet/internal/(clients|frameworks))$'
 	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/(production|released)|sim)$')
 	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
 	# These have deadlines on the real clock, and some of their tests compile a release. So they run one at a time.
@@ -178,13 +178,13 @@ concurrent_packages() {
 
 test_race() {
 	local packages sequential
-	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
+	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/internal/clock/refill)$') # the tests of refill run all nodes on one goroutine
 	# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
 	# The stories of these packages take minutes under the race detector.
 	[[ $OPENCLAW_TIER == full ]] || packages=$(grep -Ev '/node/internal/tests/(billing|reservations|sliding)$' <<<"$packages")
 	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
-	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet.*|node/page|testnet/.*)$' <<<"$packages")
+	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet.*|node/internal/frontend/page|testnet/.*)$' <<<"$packages")
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
 	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages

@@ -51,7 +51,7 @@ func TestTheCoreIsPure(t *testing.T) {
 	impure := []string{"os", "io", "io/fs", "net", "net/http", "sync", "sync/atomic", "context", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "runtime"}
 	for name, file := range sources(t) {
 		protocol := strings.HasPrefix(name, "gossip/protocol/")
-		decides := strings.HasPrefix(name, "node/internal/strict/founding/") || strings.HasPrefix(name, "node/internal/estimate/")
+		decides := strings.HasPrefix(name, "node/internal/strict/founding/") || strings.HasPrefix(name, "node/internal/reserve/estimate/")
 		if !strings.HasPrefix(name, "crdt/") && !decides && !protocol || strings.HasSuffix(name, "_test.go") {
 			continue
 		}

@@ -23,7 +23,7 @@ var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 func IsHeaderName(text string) bool { return headerName.MatchString(text) }
 
-// keySpec is the canonical text of a limit's key (node/httpapi), "" if it has none. Nodes compare
+// keySpec is the canonical text of a limit's key (node/internal/frontend/httpapi), "" if it has none. Nodes compare
 // definitions by it.
 func (r *reader) keySpec(l *limitSchema, path string) string {
 	if pos, isEmpty := r.empty[path]; isEmpty {

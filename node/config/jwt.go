@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/request/jwks"
+	"github.com/openclaw/edge/node/internal/settings/jwks"
 )
 
 // JWT configures the verification of JSON Web Tokens, whose claims can be used in keys and

@@ -8,12 +8,12 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/openclaw/edge/node/access"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/accesslog/observe"
 	"github.com/openclaw/edge/node/internal/accesslog/replay"
-	"github.com/openclaw/edge/node/internal/account/plancsv"
+	"github.com/openclaw/edge/node/internal/caller"
+	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/plan/plancsv"
 )
 
 // The arguments and results of this package's functions.

@@ -13,7 +13,7 @@
 //
 // Why not WebSockets, a framework or a build step: all goes one way but for a rare switch, and
 // a page that a reader can open in an editor is part of the explanation. The charts are uPlot's
-// (assets/vendor, with its licence); everything else is in assets and node/page, and works offline.
+// (assets/vendor, with its licence); everything else is in assets and node/internal/frontend/page, and works offline.
 //
 // The page can crash nodes, so it answers on loopback names only and to its own origin only: a
 // web page from elsewhere, or a name that is made to point here, reaches nothing.

@@ -16,7 +16,7 @@ import (
 
 // A running node still has everything that callers and operators could see in the last release.
 // The exact bytes of a take's response are tested by
-// node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than
+// node/internal/frontend/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than
 // 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
 	tier.Integration(t)

@@ -12,7 +12,7 @@ cd "$(dirname "$0")/../../.."
 # Patterns instead of whole directories, because trying an example leaves tokens and dependencies next to it.
 deploy=cmd/openclaw-edge/deploy
 files=(
-	README.md .github/*.md {node,testnet}/page/testdata/*.png node/httpapi/openapi.yaml
+	README.md .github/*.md {node/internal/frontend,testnet}/page/testdata/*.png node/internal/frontend/httpapi/openapi.yaml
 	alerts/rules/*.yml alerts/alertmanager/{*.yml,templates/*.tmpl} alerts/grafana/*.json
 	"$deploy"/{Caddyfile,*.cfg,*.conf,*.lua,*.service,*.yaml}
 	"$deploy"/chart/{*.json,*.yaml,rules/*.yml,templates/*}

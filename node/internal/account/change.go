@@ -11,11 +11,11 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/request/errcode"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // Change is a write to one customer's account. A nil field leaves the stored value unchanged. An

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/support/delay"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // clockMargin is the largest expected disagreement between nodes about the time of a use or a write.

@@ -12,8 +12,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // Log connects accounts to the log of strict limits. Package accountlog implements it.

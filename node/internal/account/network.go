@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // network is a customer's value in CIDR notation, for a key whose source is the client's address.

@@ -20,12 +20,12 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/support/delay"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // These constants are the replica.Kind.ID values of the collections that a write can change.

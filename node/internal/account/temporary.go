@@ -8,7 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // An account has one block, and one override for each limit, so a temporary value that replaced a

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 const (

@@ -3,7 +3,7 @@ package decision
 import (
 	"slices"
 
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // Counts reports whether a node would count a logged request in the limit of asks[i], which has

@@ -10,11 +10,11 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/errcode"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // Args are named arguments as text: the parameters of an HTTP request, or the NAME=VALUE words of a

@@ -7,8 +7,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Event returns the audit event for an operation that is about to be applied to a bucket. The

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/request/match"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limit/match"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // Attributes is what a front end knows about the HTTP request that is being limited.

@@ -3,8 +3,8 @@ package decision
 import (
 	"slices"
 
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed

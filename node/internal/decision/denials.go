@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Do, TakeAll and TakeEach write to the denial log. Execute does not, because the node that runs a

@@ -5,8 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // The queues of waiting requests use this file to inspect a request before they execute it. Nothing

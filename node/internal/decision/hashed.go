@@ -3,8 +3,8 @@ package decision
 import (
 	"strings"
 
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // acceptsHashes reports whether the request may name the customer by the hash of a secret key: see

@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 var (

@@ -5,9 +5,9 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/internal/support/startup"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // ErrLoading declines a call to a node that is loading. Clients then try their next node.

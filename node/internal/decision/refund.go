@@ -5,7 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // Refund gives back what a take has consumed if it was allowed, and overwrites res. req is that

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Op is what a request does.

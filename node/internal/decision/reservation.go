@@ -7,9 +7,9 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 func (s *Service) reserve(req *Request, res *Result) error {

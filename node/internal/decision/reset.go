@@ -6,9 +6,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/errcode"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // resetByGroup returns the limits that the reset of a group clears, which may be none. A reset

@@ -7,9 +7,9 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 )
 
 // Result is the outcome of a request. It may be reused for the next request, which saves its

@@ -3,8 +3,8 @@ package decision
 import (
 	"slices"
 
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of

@@ -39,13 +39,13 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limit/match"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/request/match"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/internal/support/startup"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // Service makes decisions. It has no state of its own, and is safe for concurrent use.

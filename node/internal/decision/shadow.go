@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // A limit in shadow mode denies only blocked customers. If it cannot evaluate a request, because of

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Resets and plain reads accept a key as lists show it. Besides hashes (hashed.go), three forms

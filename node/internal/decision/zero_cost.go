@@ -3,7 +3,7 @@ package decision
 import (
 	"slices"
 
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // mayBeFree reports whether a take may have a cost of 0. Only middleware can ask for that: the cost

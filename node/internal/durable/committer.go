@@ -15,9 +15,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/internal/replica"
 )
 
 // diskTimeout is how long a write that a peer has confirmed waits for this node's disk.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 )
 
 var someSizes = map[uint64]int64{7: 20, 9: 4}

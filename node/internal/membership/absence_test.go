@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // One peer comes, goes and leaves, and the observer restarts and is switched off. No tombstone from

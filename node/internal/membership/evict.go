@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // nonVoterLeases is how long a non-voter stays listed once it is unreachable. It is short, because

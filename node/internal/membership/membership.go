@@ -16,12 +16,12 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/strict"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // Service is one node's part in the membership. All exported fields must be set before its first

@@ -5,11 +5,11 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/internal/support/connmem"
+	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/frontend/connmem"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
 )
 
 // newFrontEnds reads the tokens, the config file and the certificates, and creates what answers

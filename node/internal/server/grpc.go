@@ -25,13 +25,13 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/connmem"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/listen"
 	"github.com/openclaw/edge/node/internal/strict"
-	"github.com/openclaw/edge/node/internal/support/connmem"
-	"github.com/openclaw/edge/node/listen"
 )
 
-// The gRPC face: Envoy's rate limit service (node/envoy) and health. There is no
+// The gRPC face: Envoy's rate limit service (node/internal/frontend/envoy) and health. There is no
 // reflection: Envoy needs none, and each of its streams stays open as long as the client likes.
 type grpcDoor struct {
 	server    *grpc.Server

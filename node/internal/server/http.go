@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/internal/support/startup"
-	"github.com/openclaw/edge/node/lane"
-	"github.com/openclaw/edge/node/listen"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
+	"github.com/openclaw/edge/node/internal/frontend/lane"
+	"github.com/openclaw/edge/node/internal/frontend/listen"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
 )
 
-// Bounds of one connection; how many there may be: node/listen. A take is answered in microseconds:
+// Bounds of one connection; how many there may be: node/internal/frontend/listen. A take is answered in microseconds:
 // what is slower than this is the client, or silent, and is cut off. One deadline serves header and
 // body: another one would cost every request a third of what the take does.
 const (

@@ -13,12 +13,12 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/diagnostics/handshake"
-	"github.com/openclaw/edge/node/internal/support/connmem"
-	"github.com/openclaw/edge/node/internal/support/drain"
-	"github.com/openclaw/edge/node/listen"
+	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/frontend/connmem"
+	"github.com/openclaw/edge/node/internal/frontend/drain"
+	"github.com/openclaw/edge/node/internal/frontend/listen"
 )
 
 // ports holds the listeners that bindAll has bound. Those that the node does not have are nil.

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/openclaw/edge/node/listen"
+	"github.com/openclaw/edge/node/internal/frontend/listen"
 )
 
 // metrics is everything on /metrics: Config.Metrics, and the metrics of the process and the

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/openclaw/edge/node/internal/support/drain"
-	"github.com/openclaw/edge/node/redis"
+	"github.com/openclaw/edge/node/internal/frontend/drain"
+	"github.com/openclaw/edge/node/internal/frontend/redis"
 )
 
 func (s *Server) serveRedis(ctx context.Context, l net.Listener) error {

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
+	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
 )
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its content

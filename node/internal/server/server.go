@@ -33,15 +33,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
+	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/frontend/connmem"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
+	"github.com/openclaw/edge/node/internal/server/reload"
 	"github.com/openclaw/edge/node/internal/settings/expiry"
-	"github.com/openclaw/edge/node/internal/settings/reload"
-	"github.com/openclaw/edge/node/internal/support/connmem"
 	"github.com/openclaw/edge/node/internal/support/memory"
 )
 

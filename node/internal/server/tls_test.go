@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/frontend/lane"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
-	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/seeds"

@@ -10,11 +10,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/persist/datafile"
 )
 

@@ -3,11 +3,11 @@ package storage
 import (
 	"context"
 
-	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/internal/rating"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/rating"
-	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/persist/snapshot"
 )

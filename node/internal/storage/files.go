@@ -11,11 +11,11 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/store/history"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist/datafile"
 )
 

@@ -3,8 +3,8 @@ package storage
 import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/replica"
 )
 
 // StoredOnly is a collection of buckets that is saved to stores but offers nothing to gossip,

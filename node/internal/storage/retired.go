@@ -6,8 +6,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/persist/snapshot"
 )

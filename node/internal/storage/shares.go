@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // A node's share of a quota never shrinks within a window, and a minority cannot get it again. So

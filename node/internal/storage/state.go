@@ -7,10 +7,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/replica"
-	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist/snapshot"
 )
 

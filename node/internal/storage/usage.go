@@ -12,10 +12,10 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/delta"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist"
 )
 

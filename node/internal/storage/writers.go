@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/snapshot"
 )

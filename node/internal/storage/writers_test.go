@@ -6,7 +6,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 )
 
 // A writer's keys may be deleted only if a reachable node knows that the writer has ended.

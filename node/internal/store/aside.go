@@ -7,7 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
-	"github.com/openclaw/edge/node/internal/store/counter"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // A bucket that belongs to no active limit is set aside: it stays in memory and in snapshots, so

@@ -3,8 +3,8 @@ package store
 import (
 	"time"
 
-	"github.com/openclaw/edge/node/internal/store/counter"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // A reset must also end a lockout that is set aside because its limit has none now, or a revert

@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // ReadChain reads a key's quotas at one instant. It sets their levels, and replaces the limits by

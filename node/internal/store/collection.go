@@ -7,7 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/agreement"
+	"github.com/openclaw/edge/node/internal/limit/agreement"
 )
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see

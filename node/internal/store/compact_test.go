@@ -6,9 +6,9 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/timeofday"
+	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/clock/timeofday"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 func TestFoldingDoesNotWaitForVersions(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 )
 
 // A delta has the buckets that have changed, and a tombstone for each that was evicted. Merging a

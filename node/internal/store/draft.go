@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // Draft holds the buckets in the working copy of the leader of strict limits. A Store with a Draft

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // isErased reports whether an erasure covers a bucket. While it is in progress, it covers all of

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // A limit holds max_buckets buckets. To make room for another, the node evicts a bucket whose key

@@ -2,9 +2,9 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
 // Mode says what Open does if a key has no bucket.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
+	"github.com/openclaw/edge/node/internal/limit/agreement"
 )
 
 // Join merges a batch from a peer. The callback learnt gets the ID of each bucket that has changed.

@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // A quota's window that has lost usage for lack of room gets a bucket with the key limit.LossKey.

@@ -6,8 +6,8 @@ import (
 	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // Near --max-memory, the budget closes the limits that fill it. In such a limit, a new key gets a

@@ -5,7 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // mergeWithoutRefill is like Definition.Merge, for a bucket whose rate is not known because its

@@ -4,7 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // In a large table, finding a bucket is three cache misses in a row: the index, the entry and its

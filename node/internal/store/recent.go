@@ -9,7 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/internal/delta"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 )
 
 // A batch for the journal differs from a delta in two ways. Its records are in batches of their

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/account/ledger"
-	"github.com/openclaw/edge/node/internal/store/counter"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // Restore merges a batch of a backup, possibly from another cluster. The parameter made is when the

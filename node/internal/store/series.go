@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/store/counter"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // window identifies the series of a stored or gossiped bucket, as far as the bucket records it.

@@ -17,7 +17,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // Limit selects a series, and has the capacity and rate that apply to its buckets.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/support/steady"
+	"github.com/openclaw/edge/node/internal/clock/steady"
 )
 
 // isStrict reports whether the leader of strict limits needs a bucket. That includes the buckets of

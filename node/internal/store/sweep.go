@@ -7,10 +7,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // SweepEvery is the interval between calls of Sweep. All shards are swept in about 13 s.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // A flood makes a node evict a bucket repeatedly, while its peer keeps it. The node opens another

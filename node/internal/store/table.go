@@ -9,9 +9,9 @@ import (
 	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/store/refusal"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/refusal"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // The table must behave like a map under random inserts, removals and lookups.

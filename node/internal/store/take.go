@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // rememberEvery is how many denials a shard counts for each one that it caches, because caching

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // Outcome is the result of a take, or another event that is counted for each limit.

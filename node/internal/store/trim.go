@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // A limit exceeds max_buckets after an edit has lowered it, and after a start, which loads all

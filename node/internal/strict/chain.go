@@ -5,8 +5,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/strict/codec"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 func isChain(a limiter.Ask) bool { return a.Limit != nil && a.IsChain() }

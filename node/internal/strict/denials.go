@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // A node caches a denial from the leader, and repeats it for one gossip round, so a flood against

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/clock/steady"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/internal/support/steady"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 	maxOwed   = 1000                  // maximum number of such records in one entry
 	// maxHorizonLag is the number of seconds after which the leader advances the horizon, the time
 	// before which reservation records are forgotten, even if none of its own records is due. Other
-	// nodes may hold records that it lacks. See node/reserve/horizon.go.
+	// nodes may hold records that it lacks. See node/internal/reserve/horizon.go.
 	maxHorizonLag = 300
 )
 

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // Operations and their results are encoded as follows.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // The leader executes the operations of a batch in order, but batches can overtake each other. So a

@@ -26,9 +26,9 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // Deadline is how long a request waits for a decision before it is denied.

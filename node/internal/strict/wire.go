@@ -107,7 +107,7 @@ type entry struct {
 	number  uint64       // increases with each entry that this writer proposes; not a Raft index
 	madeMS  int64        // when the entry was proposed, in Unix milliseconds
 	clock   crdt.Instant // the refill clock of strict limits
-	horizon int64        // see node/reserve/horizon.go
+	horizon int64        // see node/internal/reserve/horizon.go
 	batch   batchID      // zero for an entry of leader.payOwed
 	results [][]byte
 	effects private.Effects

@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 const (

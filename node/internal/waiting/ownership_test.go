@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 )
 
 // Nodes that disagree about the candidates choose different owners, so this rule must not change.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // untimedService returns a Service that ticks only when the test calls tick, so that sleeping

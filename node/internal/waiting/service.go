@@ -24,8 +24,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/refill"
 )
 
 const (

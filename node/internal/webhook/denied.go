@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // A denial does not change any bucket, so other nodes cannot see it. The node that denied the

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // event is a webhook event that is derived from a bucket's usage. A bucket records delivered events

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // Receivers may bill by events.

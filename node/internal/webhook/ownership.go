@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 )
 
 // The webhook section of the config is not replicated, so a member may lack it, or may run a

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // bucketID names a bucket across config edits and window changes.

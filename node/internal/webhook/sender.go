@@ -28,11 +28,11 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/support/delay"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // pause is the interval between passes. The time that a pass spends sending is subtracted from it.

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/openclaw/edge/node/reserve"
-	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/lane"
-	"github.com/openclaw/edge/node/page"
-	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
+	"github.com/openclaw/edge/node/internal/frontend/lane"
+	"github.com/openclaw/edge/node/internal/frontend/page"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // SavedClock is the refill clock in a data directory's file "clock".

@@ -9,13 +9,13 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/inbound"
+	"github.com/openclaw/edge/node/internal/decision/inbound"
+	"github.com/openclaw/edge/node/internal/limit/match"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/request/match"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 const reasonNoKey = "the request lacks the key, repeats it or has an invalid one, so a node would answer 400"

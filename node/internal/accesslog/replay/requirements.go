@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/limit/match"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/request/match"
 )
 
 // firstWindow is the earliest time, in Unix nanoseconds, for which crdt.Generation can distinguish

@@ -13,9 +13,9 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limit"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Options selects the optional fields.

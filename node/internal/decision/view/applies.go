@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/limit/match"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/request/match"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // The values of api.Used.Applies.

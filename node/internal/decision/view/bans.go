@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/support/private"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Bans lists the keys that are banned or locked out, according to this node's buckets. It holds at

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/hotkeys"
-	"github.com/openclaw/edge/node/internal/request/match"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/limit/match"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/hotkeys"
 )
 
 // Limit returns the settings of a limit.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Why explains why requests of these customers are denied, or returns "" if all limits allow the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/node/internal/store/counter"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // Inventory holds the names that customer data refers to.

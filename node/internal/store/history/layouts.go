@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/store/counter"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // A settlement has to find the bucket that holds its reservation's estimate, even if the limit was

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/store/counter"
+	"github.com/openclaw/edge/node/internal/settings/counter"
 )
 
 // topUpWarnings returns one message for each limit whose present top-ups stop applying because of a

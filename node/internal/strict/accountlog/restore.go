@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/account/ledger"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/strict"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // CommitGrants commits this node's top-ups of strict quotas to the log. It is called after a

@@ -29,16 +29,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/peerapi"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/founding"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
 	"github.com/openclaw/edge/node/internal/strict/stream"
 	"github.com/openclaw/edge/node/internal/strict/termfile"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/reserve"
 )
 
 // Deadline is how long a request waits for a decision before it is denied.

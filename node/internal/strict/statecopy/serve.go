@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/support/steady"
+	"github.com/openclaw/edge/node/internal/clock/steady"
 )
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")

@@ -16,14 +16,14 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/account/ledger"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/replica"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/plan/ledger"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 type testNode struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/internal/plan"
 )
 
 const (

@@ -37,7 +37,7 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 // overview is the response to peerapi.MethodCopySummary, the first call of a copy.
 type overview struct {
 	summary summary
-	horizon uint64 // see node/reserve/horizon.go
+	horizon uint64 // see node/internal/reserve/horizon.go
 	clock   crdt.Instant
 }
 

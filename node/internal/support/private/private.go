@@ -12,11 +12,11 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/delta"
-	"github.com/openclaw/edge/node/internal/diagnostics/denials"
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
+	"github.com/openclaw/edge/node/internal/lifecycle/startup"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/startup"
 )
 
 var (

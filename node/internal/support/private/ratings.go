@@ -3,7 +3,7 @@ package private
 import (
 	"iter"
 
-	"github.com/openclaw/edge/node/internal/ratingcsv"
+	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
 	"github.com/openclaw/edge/node/internal/support/memory"
 )
 

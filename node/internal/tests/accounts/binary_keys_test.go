@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 

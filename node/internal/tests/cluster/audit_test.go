@@ -10,8 +10,8 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/tier"
 )

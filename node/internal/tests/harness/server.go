@@ -18,17 +18,17 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/envoy"
-	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
+	"github.com/openclaw/edge/node/internal/plan"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/support/testhook"
-	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/refill"
-	"github.com/openclaw/edge/node/replica"
 )
 
 // Parts is what tests can reach of a node beyond its public API. It is implemented in node/testhook.go.

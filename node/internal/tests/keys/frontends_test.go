@@ -15,7 +15,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/middleware"
 )
 

@@ -24,7 +24,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/testnet/tier"
 )
 

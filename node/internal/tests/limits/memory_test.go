@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )

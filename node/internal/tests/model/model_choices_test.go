@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/tests/model"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // followChoices tells the model which of several permitted results the nodes have. From then on it

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/frontend/envoy"
 	"github.com/openclaw/edge/node/internal/tests/model"
 )
 

@@ -19,16 +19,16 @@ const (
 	serviceFile = "internal/decision/service.go"
 	keyFile     = "internal/request/key/key.go"
 	costFile    = "internal/decision/cost.go"
-	drawFile    = "limiter/together.go"
+	drawFile    = "internal/limiter/together.go"
 	takeFile    = "internal/store/take.go"
 	editsFile   = "internal/store/edits.go"
 	asideFile   = "internal/store/aside.go"
-	plansFile   = "limit/plans.go"
-	stepFile    = "limit/short_window.go"
-	lockoutFile = "limiter/lockout.go"
-	resetFile   = "limiter/reset.go"
-	matchFile   = "internal/request/match/match.go"
-	banFile     = "limiter/ban.go"
+	plansFile   = "internal/limit/plans.go"
+	stepFile    = "internal/limit/short_window.go"
+	lockoutFile = "internal/limiter/lockout.go"
+	resetFile   = "internal/limiter/reset.go"
+	matchFile   = "internal/limit/match/match.go"
+	banFile     = "internal/limiter/ban.go"
 	countFile   = "internal/decision/ban.go"
 	cellsDir    = "../crdt/internal/sliding/"
 	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
@@ -53,32 +53,32 @@ var mutations = []mutation{
 	{"capacity of the override", plansFile, ".with(override, bought)", ".with([]ledger.Override{override, {}}[1], bought)"},
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
 	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
-	{"forgive on a downgrade", "limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
+	{"forgive on a downgrade", "internal/limiter/plan_change.go", "b.Limit.Adopt(b.Bucket, was)", ""},
 	{"admit accounts at max_buckets", "internal/store/evict.go", " || hasAccountRoom(l) && l.HasAccount(key)", ""},
-	{"settle in the previous window", "reserve/estimate_steps.go", "s.Tokens, time.Unix", "0, time.Unix"},
+	{"settle in the previous window", "internal/reserve/estimate_steps.go", "s.Tokens, time.Unix", "0, time.Unix"},
 	{"erase usage", "internal/store/erase.go", "return e.At > 0 && (b.Touched", "return false && (b.Touched"},
-	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
+	{"erase reservations", "internal/reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
 
 	{"end a short window", stepFile, "c.shown.Store(due.Step)", "_ = due"},
-	{"carry into the next short window", "limit/limit.go", "min(l.Capacity, l.LargestCapacity()).Whole()", "l.LargestCapacity().Whole()"},
+	{"carry into the next short window", "internal/limit/limit.go", "min(l.Capacity, l.LargestCapacity()).Whole()", "l.LargestCapacity().Whole()"},
 	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
 	{"restore no short window", "internal/store/restore.go", "case l.Steps():", "case false:"},
 	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
 	{"capacity of 0", drawFile, "prepaid := b.Limit.Base() == 0 &&", "prepaid := false &&"},
-	{"unlimited", "limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
-	{"override of 0", "limit/overrides.go", "o.Special == ledger.Zero || ", ""},
-	{"unlimited override", "limit/overrides.go", "n.Capacity = crdt.Unlimited", ""},
+	{"unlimited", "internal/limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
+	{"override of 0", "internal/limit/overrides.go", "o.Special == ledger.Zero || ", ""},
+	{"unlimited override", "internal/limit/overrides.go", "n.Capacity = crdt.Unlimited", ""},
 	{"when", matchFile, "r.when == nil ||", "true ||"},
 	{"when without the attribute", matchFile, "anyReaches(r.when, req, uncertain)", "anyReaches(r.when, req, yes)"},
 	{"unless", matchFile, " && !anyReaches(r.unless, req, yes)", ""},
 	{"unless in doubt", matchFile, "anyReaches(r.unless, req, yes)", "anyReaches(r.unless, req, uncertain)"},
-	{"decode paths", "internal/request/match/readings.go", "{api.Unescape, decodeSegments, decodeTwice},", ""},
-	{"attributes from Envoy", "envoy/attributes.go", `p.single("path")`, `""`},
+	{"decode paths", "internal/limit/match/readings.go", "{api.Unescape, decodeSegments, decodeTwice},", ""},
+	{"attributes from Envoy", "internal/frontend/envoy/attributes.go", `p.single("path")`, `""`},
 	{"lower-case a value", "internal/request/key/normalize.go", "value = lower(value)", ""},
 	{"lower-case a single key", "internal/request/key/normalize.go", "return lower(value)", "return value"},
-	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
-	{"block a network", "limit/network.go", "if shortest == 0 || shortest >= own.bits {", "if shortest >= 0 {"},
-	{"end a block", "plan/expiry.go", "c.endDue(now)", ""},
+	{"reject a repeated key", "internal/caller/key.go", "case len(values) > 1:", "case false:"},
+	{"block a network", "internal/limit/network.go", "if shortest == 0 || shortest >= own.bits {", "if shortest >= 0 {"},
+	{"end a block", "internal/plan/expiry.go", "c.endDue(now)", ""},
 	{"end an override", plansFile, "stored.AsOf(cmp.Or(at, now))", "stored.AsOf(cmp.Or(at, now-now))"},
 	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
 	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
@@ -92,7 +92,7 @@ var mutations = []mutation{
 	{"reset the steps", resetFile, "b.ClearSteps(&l.Locks.Definition, l.Locks.Reading())", ""},
 	{"extend no lockout", lockoutFile, "a.LockedFor == 0 && a.isExhausted() {", "a.isExhausted() {\nn.reset(a.Limit.Locks, a.Limit.Shown(a.Key))\nn.endWait(a.Limit, a.Key)"},
 	{"lock no unlimited customer", lockoutFile, "a.Limit\n\tif l.Locks == nil || l.Shadow || l.Unlimited {", "a.Limit\n\tif l.Locks == nil || l.Shadow {"},
-	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
+	{"read a locked key", "internal/frontend/redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
 
 	{"mark a change", "internal/store/handle.go", "\th.row.touch(dirtyBucket)", ""},
@@ -110,7 +110,7 @@ var mutations = []mutation{
 
 	// The names of these mutations must contain "sliding". That makes playUntilFailure run
 	// TestSlidingWindowsMatchModel to detect them.
-	{"refund the own take of a sliding window", "limiter/sliding.go", "b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount},",
+	{"refund the own take of a sliding window", "internal/limiter/sliding.go", "b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), crdt.PastTake{At: time.UnixMilli(takenAt), Amount: amount},",
 		"b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount,"},
 	{"count for a whole sliding window", cellsDir + "window.go", "time.Duration(w) + w.margin()", "time.Duration(w) - w.step()"},
 	{"reset a sliding window", cellsDir + "log.go", "if l.Total() == 0 {", "if true {"},
@@ -118,14 +118,14 @@ var mutations = []mutation{
 
 	// The names of these mutations must contain "chain". That makes playUntilFailure run
 	// TestChainsMatchModel to detect them.
-	{"count no debt in a chain", "limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
-	{"release the estimate of a chain", "reserve/chain_split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
-	{"fill the reserved shares of a chain first", "reserve/chain_split.go", "return p.past > 0", "return false"},
-	{"split the takes of a chain by confirmed usage", "limiter/chainestimates.go", "c.levels[i] + c.held[i]", "c.levels[i]"},
-	{"split the settlements of a chain by confirmed usage", "reserve/chain_split.go", "room.Whole() < used {", "used < 0 {"},
-	{"hold room in the later quotas of a chain", "limit/chain.go", "return l.preceding", "return nil"},
-	{"wait for an override in a chain", "limiter/chainretryafter.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
-	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
+	{"count no debt in a chain", "internal/limiter/chainestimates.go", "left += max(0, c.levels[i])", "left += c.levels[i]"},
+	{"release the estimate of a chain", "internal/reserve/chain_split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
+	{"fill the reserved shares of a chain first", "internal/reserve/chain_split.go", "return p.past > 0", "return false"},
+	{"split the takes of a chain by confirmed usage", "internal/limiter/chainestimates.go", "c.levels[i] + c.held[i]", "c.levels[i]"},
+	{"split the settlements of a chain by confirmed usage", "internal/reserve/chain_split.go", "room.Whole() < used {", "used < 0 {"},
+	{"hold room in the later quotas of a chain", "internal/limit/chain.go", "return l.preceding", "return nil"},
+	{"wait for an override in a chain", "internal/limiter/chainretryafter.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
+	{"stop the refund of a chain at zero", "internal/reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
 	// The prefix of these names makes playUntilFailure run TestBansMatchModel.
 	{"ban: start the lockout", banFile, "n.startLockout(a, a.ResetAfter)", ""},
 	{"ban: count nothing during a lockout", banFile, "n.lockout(l, key); lockedFor > 0", "n.lockout(l, key); lockedFor < 0"},

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/limiter/hotkeys"
 	"github.com/openclaw/edge/node/internal/tests/model"
 	"github.com/openclaw/edge/testnet/seeds"
 )

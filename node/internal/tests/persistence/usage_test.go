@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/memnet"

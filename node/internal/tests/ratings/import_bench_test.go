@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/rating"
 )
 
 // BenchmarkImportAndWithdraw imports votes over HTTP, including the snapshot, and then withdraws a

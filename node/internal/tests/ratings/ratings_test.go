@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	records "github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 

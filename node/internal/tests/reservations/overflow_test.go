@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/tests/harness"
-	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/openclaw/edge/node/rating"
+	"github.com/openclaw/edge/node/internal/rating"
 )
 
 // request sends one random request to a node. A node may deny or reject any of them, for example

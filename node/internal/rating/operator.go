@@ -1,0 +1,79 @@
+package rating
+
+import (
+	"iter"
+
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/rating/ranking"
+	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
+	"github.com/openclaw/edge/node/internal/support/private"
+)
+
+func init() {
+	private.RatingsOf = func(r any) private.Ratings { return operator{r.(*Ratings)} }
+}
+
+// operator implements private.Ratings.
+type operator struct{ *Ratings }
+
+// underOneLock is how many subjects or votes a long operation handles before it lets requests in.
+const underOneLock = 256
+
+// votingLimit returns nil if the config has no such limit.
+func (r *Ratings) votingLimit() *limiter.Limit {
+	takes := decision.Service{Limiter: r.Takes}
+	return takes.Limit(&decision.Request{Name: r.RatingsLimit()})
+}
+
+// byName yields the subjects that have votes and sort after a name. It holds no lock while it yields.
+func (r operator) byName(after string) iter.Seq[ranking.Entry] {
+	return func(yield func(ranking.Entry) bool) {
+		buffer := make([]ranking.Entry, underOneLock)
+		for n := len(buffer); n == len(buffer); {
+			r.pages.RLock()
+			n = r.ranking.ReadByName(buffer, after)
+			r.pages.RUnlock()
+			for _, e := range buffer[:n] {
+				if !yield(e) {
+					return
+				}
+				after = e.Subject
+			}
+		}
+	}
+}
+
+func (r operator) Totals() iter.Seq[ratingcsv.Subject] {
+	return func(yield func(ratingcsv.Subject) bool) {
+		for e := range r.byName("") {
+			if !yield(ratingcsv.Subject{Name: e.Subject, Up: e.Up, Down: e.Down}) {
+				return
+			}
+		}
+	}
+}
+
+// VotesOf tries every subject, because votes are stored under a hash of both subject and rater.
+func (r operator) VotesOf(rater, after string) iter.Seq2[string, int] {
+	l := r.votingLimit()
+	return func(yield func(string, int) bool) {
+		for e := range r.byName(after) {
+			b := Ballot{Subject: e.Subject, Rater: rater}
+			if _, vote := r.lookWithVote(e.Subject, b.registers(l)); vote != 0 && !yield(e.Subject, vote) {
+				return
+			}
+		}
+	}
+}
+
+func (r operator) Withdraw(rater string) (withdrawn int) {
+	l := r.votingLimit()
+	for name := range r.VotesOf(rater, "") {
+		b := Ballot{Subject: name, Rater: rater}
+		if _, changed, err := r.record(&b, b.registers(l)); err == nil && changed { // it fails only if the subject has just been removed
+			withdrawn++
+		}
+	}
+	return withdrawn
+}
