@@ -37,7 +37,6 @@ import (
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // New returns a node for a configuration. It opens and starts nothing.
@@ -90,10 +89,10 @@ func assemble(cfg config.Config, run uint32) (*Node, error) {
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
-	private.Of(n.Limiter).SetProxies(cfg.TrustedProxies)
-	private.Of(n.Limiter).Store().SetBudget(n.memory)
-	private.Of(n.Limiter).Store().SetReserved(private.IsReserved(n.Reservations))
-	n.start = private.Of(n.Limiter).StartGate()
+	n.Limiter.SetProxies(cfg.TrustedProxies)
+	n.Limiter.Store().SetBudget(n.memory)
+	n.Limiter.Store().SetReserved(n.Reservations.IsReserved)
+	n.start = n.Limiter.StartGate()
 	if n.decisionsAwaitStart() {
 		n.start.Close(n.log)
 	}
@@ -277,7 +276,7 @@ func (n *Node) limitsApplied(set *crdt.Set) {
 
 func (n *Node) keepShortenedWindows() {
 	if n.Limiter != nil && n.CaughtUp() { // the first limits are applied while the limiter is being built
-		private.Of(n.Limiter).Store().KeepShortenedWindows(n.history.KeptUntil)
+		n.Limiter.Store().KeepShortenedWindows(n.history.KeptUntil)
 	}
 }
 

@@ -18,12 +18,10 @@ import (
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/replica"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The replica.Kind.ID of each collection in a backup.
@@ -123,7 +121,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time, Lacks: h.Lacks}
 	if err := n.inspectBackup(batches, &done); err != nil {
-		return api.Restored{}, errcode.With(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
+		return api.Restored{}, api.WithCode(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 	}
 	if err := account.AwaitStart(ctx, n.accounts); err != nil { // the usage added to a bucket depends on its current state, which must be loaded first
 		return api.Restored{}, err
@@ -154,7 +152,7 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 // inspectBackup rejects kinds that this node does not know, counts the buckets, and finds the data
 // that the config would leave without effect.
 func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
-	buckets := private.CollectionOf(n.Limiter.Buckets())
+	buckets := &n.Limiter.Buckets().Collection
 	all := store.Contents{Unused: map[string]bool{}}
 	for _, b := range batches {
 		if !slices.Contains(restoreOrder, b.Kind) {

@@ -9,12 +9,11 @@ import (
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// readBackup implements private.Uploads.ReadBackup. Once the file is too large to hold, its batches
+// readBackup implements httpapi.Config.ReadBackup. Once the file is too large to hold, its batches
 // are only counted, to tell how much it needs.
-func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
+func (n *Node) readBackup(in io.Reader) (httpapi.Restore, error) {
 	var batches []backup.Batch
 	var data, size int64
 	estimate, needOf := memory.NewEstimate(n.memory.Room), n.restoreNeeds()
@@ -39,8 +38,8 @@ func (n *Node) readBackup(in io.Reader) (private.Restore, error) {
 
 // restoreNeeds returns a function that compares each batch of one backup with the node's data.
 func (n *Node) restoreNeeds() func(backup.Header, backup.Batch) memory.Need {
-	buckets := private.CollectionOf(n.Limiter.Buckets())
-	ratings := private.RatingsOf(n.Ratings).RestoreNeeds()
+	buckets := &n.Limiter.Buckets().Collection
+	ratings := n.Ratings.RestoreNeeds()
 	return func(h backup.Header, b backup.Batch) memory.Need {
 		switch b.Kind {
 		case recordsKind:
@@ -50,7 +49,7 @@ func (n *Node) restoreNeeds() func(backup.Header, backup.Batch) memory.Need {
 		case ratingsKind:
 			return ratings(b.Data)
 		case reservationsKind, account.KeysKind:
-			return private.ReservationsNeed(n.Reservations, b.Data)
+			return n.Reservations.RestoreNeed(b.Data)
 		}
 		return memory.Need{} // inspectBackup rejects it
 	}

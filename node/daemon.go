@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/server"
 	"github.com/openclaw/edge/node/internal/server/reload"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // This file gives package server what its listeners and its reloads need of the node.
@@ -15,7 +14,7 @@ import (
 func (n *Node) newServer() *server.Server {
 	return server.New(server.Config{
 		Settings: &n.cfg, Log: n.log, API: n.apiConfig(), Metrics: n.counts, Memory: n.memory,
-		Ready: n.Ready, GossipAddr: n.gossipAddr, Stopping: n.start.Stop, Rejections: private.Of(n.Limiter).Rejections(),
+		Ready: n.Ready, GossipAddr: n.gossipAddr, Stopping: n.start.Stop, Rejections: n.Limiter.Rejections(),
 		Applier: n.newApplier(), EditWarnings: n.history.TakeWarnings, StrictObstacle: n.firstStrictObstacle,
 	})
 }
@@ -27,7 +26,7 @@ func (n *Node) apiConfig() httpapi.Config {
 		Cluster: n.Cluster, Stats: n.shown, State: n.State,
 		Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused,
 		Gap: n.completeness.Gap, AcceptLoss: func() { n.storage.EndLoss("accepted by an operator") },
-		Snapshot: n.Snapshot, Backup: n.writeBackup, Uploads: private.Uploads{Room: n.memory.Room, ReadBackup: n.readBackup},
+		Snapshot: n.Snapshot, Backup: n.writeBackup, ReadBackup: n.readBackup, Room: n.memory.Room,
 	}
 }
 
@@ -36,7 +35,7 @@ func (n *Node) newJudge() *reload.Judge {
 	limits := limiter.AgreementOf(n.Limiter)
 	hasMajority := func() bool { return n.refill.State.Load().Majority }
 	hasAllData := func() bool { return !n.HasStrict() || n.strict.Available() }
-	counter := &preview.Counter{Store: private.Of(n.Limiter).Store(), Customers: n.customers, EachRunning: n.Reservations.EachRunningKey}
+	counter := &preview.Counter{Store: n.Limiter.Store(), Customers: n.customers, EachRunning: n.Reservations.EachRunningKey}
 	limits.Protect(agreement.Data{
 		HasMajority: func() bool { return hasMajority() && hasAllData() }, Missing: n.missingForEdits,
 		Customers: n.customers.PerPlan, Count: counter.Count, Call: n.gossip.Call,

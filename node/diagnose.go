@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // This file gathers the facts for package findings, which has the words.
@@ -125,7 +124,7 @@ func (n *Node) facts() *findings.State {
 
 	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
 	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
-	s.Rejected = private.Of(n.Limiter).Rejections().Causes()
+	s.Rejected = n.Limiter.Rejections().Causes()
 	n.server.Describe(s)
 	s.FileRejected = n.judge.Fault() != ""
 	s.WithholdsLimits = n.judge.WithholdsLimits()
@@ -150,7 +149,7 @@ func (n *Node) newStatus() *status.Service {
 
 // tickRejections compares rejected requests with the decisions that the limiter counts anyway.
 func (n *Node) tickRejections() {
-	limiter := private.Of(n.Limiter)
+	limiter := n.Limiter
 	limiter.Rejections().Tick(func() (decided uint64) {
 		tallies, _, _ := limiter.Store().Tallies(n.InForce())
 		for i := range tallies {

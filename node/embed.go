@@ -22,7 +22,6 @@ import (
 	"github.com/openclaw/edge/node/internal/decision/inbound"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
-	"github.com/openclaw/edge/node/internal/support/guarded"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -60,7 +59,7 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: &middleware.Guard{Config: cfg, EmptyKeys: true}}
 	return func(next http.Handler) http.Handler {
-		return guarded.Of[middleware.Decision](m.Guard).Wrap(next, m.take)
+		return m.Handler(next, m.take)
 	}
 }
 
@@ -74,7 +73,7 @@ func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Confi
 	cfg.Logger = cmp.Or(cfg.Logger, n.log)
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg), refundable: true}
 	m.EmptyKeys = true
-	return guarded.Of[middleware.Decision](m.Guard).DecideRequest(r, m.take)
+	return m.Decide(r, m.take)
 }
 
 // Admit is a cheaper DecideRequest, for a server that finds the client's address itself. A valid
@@ -92,7 +91,7 @@ func (n *Node) Admit(header http.Header, r *http.Request, client netip.Addr, cfg
 	}
 	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg)}
 	m.EmptyKeys = true
-	return guarded.Of[middleware.Decision](m.Guard).Admit(r, header, m.take)
+	return m.Admit(r, header, m.take)
 }
 
 // WithCountedPath is for a server that rewrites r.URL. It returns a copy of r for which count_when
@@ -114,8 +113,8 @@ type embeddedMiddleware struct {
 // take was made.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
-// take implements guarded.Take.
-func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out guarded.Outcome, _ error) {
+// take implements middleware.Take.
+func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out middleware.Outcome, _ error) {
 	cost, err := m.CostOf(r)
 	if err != nil {
 		return out, err
@@ -143,7 +142,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	m.node.proxies.Note(m.Logger, m.addressChain(&req, r), !res.Allowed)
 	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders, UnixReset: m.node.cfg.UnixReset, Limiter: m.node.Limiter})
 	if !res.Allowed {
-		return guarded.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
+		return middleware.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
 	}
 	if watches := decision.Watches(&m.node.decisions, &res); watches != nil {
 		out.Observe = func(status int) { m.node.decisions.Report(watches, status) }

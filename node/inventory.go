@@ -5,13 +5,12 @@ import (
 
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/settings/datachange"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // inventory returns the limits, keys and plans that have customer data, or nil if there may be data
 // that this node has not seen.
 func (n *Node) inventory() *datachange.Inventory {
-	limits, complete := private.Of(n.Limiter).Store().LimitsWithBuckets()
+	limits, complete := n.Limiter.Store().LimitsWithBuckets()
 	if !complete || !n.hasAllData() {
 		return nil
 	}
@@ -43,5 +42,5 @@ func (n *Node) hasAllData() bool {
 	}
 	v := n.gossip.View()
 	isAlone := len(v.Known) <= 1 && len(n.cfg.Join) == 0
-	return isAlone || !v.AwaitsSync && private.Of(n.Limiter).Store().ReachedAllFor() > n.customers.Quiet
+	return isAlone || !v.AwaitsSync && n.Limiter.Store().ReachedAllFor() > n.customers.Quiet
 }

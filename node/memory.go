@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The average heap of a record in the table of customers, in bytes.
@@ -23,10 +22,10 @@ const (
 
 // measure returns the sizes of all replicated tables, for the memory budget.
 func (n *Node) measure(all bool) memory.Sizes {
-	sizes := private.Of(n.Limiter).Store().Measure(all)
+	sizes := n.Limiter.Store().Measure(all)
 	records := n.customers.Len()
-	reservations, keys := private.ReservationBytes(n.Reservations)
-	ratings, own, copied := private.RatingBytes(n.Ratings)
+	reservations, keys := n.Reservations.HeapBytes()
+	ratings, own, copied := n.Ratings.HeapBytes()
 	for name, bytes := range map[string]int64{
 		"customers":         int64(records.Customers+records.Tombstones) * heapPerCustomer,
 		"top-ups":           int64(records.Grants) * heapPerTopUp,

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/clock/refill"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Stats is what a scrape needs. It walks the table in strides: takes hardly wait.
@@ -67,7 +66,7 @@ func (n *Node) shown() api.Stats {
 		l := &l.Limits[i]
 		s.Limits[i] = api.LimitStats{Name: l.Name, Refill: l.OfferedRate, Allowed: l.Allowed + l.Overflow + l.Backup + l.Shadow,
 			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name),
-			Used: l.Used, Locked: l.Locked, Counted: l.Counted, Waiters: waiters[l.Name], Denied: private.Of(n.Limiter).Denials().Total(l.Name), ChainLive: l.ChainLive, ChainDry: l.ChainDry}
+			Used: l.Used, Locked: l.Locked, Counted: l.Counted, Waiters: waiters[l.Name], Denied: n.Limiter.Denials().Total(l.Name), ChainLive: l.ChainLive, ChainDry: l.ChainDry}
 	}
 	return s
 }

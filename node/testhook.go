@@ -22,7 +22,6 @@ import (
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/raftlog"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/support/testhook"
 )
 
@@ -34,7 +33,7 @@ func init() {
 func newSeeded(cfg config.Config, seed uint64) (*Node, error) {
 	n, err := assemble(cfg, uint32(seed))
 	if err == nil {
-		store.FixHash(private.Of(n.Limiter).Store(), seed)
+		store.FixHash(n.Limiter.Store(), seed)
 	}
 	return n, err
 }

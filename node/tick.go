@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // firstTicks returns when the node can serve takes, or ctx ends: after the first tick or, if the
@@ -91,7 +90,7 @@ func (c *lifeCycle) tick(now time.Time) {
 	if status.Reached(lifecycle.Syncing) || status.Data() == lifecycle.HasData || !n.isolated() {
 		n.Limiter.Tick(status.CaughtUp())
 	}
-	private.Of(n.Limiter).Store().NoteMerged(c.isMerged(v))
+	n.Limiter.Store().NoteMerged(c.isMerged(v))
 	c.tellCallers()
 	if status.IsSettled() {
 		n.start.Open() // only now, because the calls that have waited need the limiter's Tick
@@ -139,7 +138,7 @@ func (c *lifeCycle) progress(v *gossip.View) lifecycle.Progress {
 // catchUp has all effects of the transition lifecycle.CaughtUp. Each step relies on those before it.
 func (c *lifeCycle) catchUp() {
 	n := c.node
-	private.Of(n.Limiter).Store().RefillDowntime() // notes the readings without the downtime
+	n.Limiter.Store().RefillDowntime() // notes the readings without the downtime
 	c.resumeClocks()
 	n.judge.CaughtUp()
 	n.history.Begin()
@@ -154,7 +153,7 @@ func (c *lifeCycle) catchUp() {
 func (c *lifeCycle) resumeClocks() {
 	n := c.node
 	if refill.LacksDowntime(n.refill) {
-		defer private.Of(n.Limiter).Store().RefillDowntime()
+		defer n.Limiter.Store().RefillDowntime()
 	}
 	if c.hadMajority { // until then, the time of day is this machine's alone, and a wrong one would refill strict buckets
 		n.refill.StartSteady(n.Now())

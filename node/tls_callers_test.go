@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
@@ -22,7 +21,7 @@ func TestEveryPortReportsCallersThatFailAtTLS(t *testing.T) {
 		c.NoFastPath, c.Redis = noFastPath, "127.0.0.1:0"
 		fixture.RenewCertificate(t, dir, ca, 1)
 		n := startNode(t, c)
-		monitor := private.Of(n.Limiter).Rejections()
+		monitor := n.Limiter.Rejections()
 		for _, address := range []string{n.HTTPAddr, n.GRPCAddr, n.MetricsAddr, n.RedisAddr} {
 			for range 60 { // forgets the previous port
 				n.tickRejections()

@@ -2,8 +2,6 @@ package node
 
 import (
 	"time"
-
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // windowNotice is how long before a window starts calls begin to read the clock. It spans several
@@ -29,7 +27,7 @@ func (o *windowOpener) afterTick(step time.Duration) <-chan time.Time {
 	if next.IsZero() {
 		return nil
 	}
-	wait := next.Sub(private.Of(n.Limiter).PreciseTime())
+	wait := next.Sub(n.Limiter.PreciseTime())
 	if wait > max(step, windowNotice) {
 		o.release() // the time may have been set back
 		return nil

@@ -83,3 +83,10 @@ func (p Problem) Write(w http.ResponseWriter) {
 	out.SetEscapeHTML(false) // a detail may have a URL to write
 	_ = out.Encode(p)        // the caller may be gone
 }
+
+// WithCode returns a copy of r with that code.
+func WithCode(code Code, r *Refusal) *Refusal {
+	out := *r
+	out.Code = code
+	return &out
+}

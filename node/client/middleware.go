@@ -13,7 +13,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
-	"github.com/openclaw/edge/node/internal/support/guarded"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -32,7 +31,7 @@ func (c *Client) Middleware(next http.Handler) http.Handler {
 		panic("client: Middleware has no key: set Config.Key or Config.Keys to a function of the request, or call MiddlewareFor with " +
 			"ConfiguredKeys: true to read the keys as the nodes' config defines them, or ByAddress: true to count by the client's address")
 	}
-	return guarded.Of[middleware.Decision](c.guard.Guard).Wrap(next, c.guard.take)
+	return c.guard.Handler(next, c.guard.take)
 }
 
 // MiddlewareFor returns middleware for one limit or group. One client can serve any number of them, such as one for each route. OnFailure and
@@ -43,7 +42,7 @@ func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) ht
 		panic("client: MiddlewareFor: " + err.Error())
 	}
 	return func(next http.Handler) http.Handler {
-		return guarded.Of[middleware.Decision](g.Guard).Wrap(next, g.take)
+		return g.Handler(next, g.take)
 	}
 }
 
@@ -57,7 +56,7 @@ func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Con
 	cached, _ := c.needs.Load(use)
 	known, _ := cached.(*needs)
 	g.needs.Store(known)
-	d := guarded.Of[middleware.Decision](g.Guard).DecideRequest(r, g.take)
+	d := g.Decide(r, g.take)
 	if learned := g.needs.Load(); learned != known {
 		c.needs.Store(use, learned)
 	}
@@ -109,8 +108,8 @@ func (g *guard) readsRequest() bool {
 	return slices.ContainsFunc(g.knownNeeds(), func(name string) bool { return name != forwarded.AttrKeyed })
 }
 
-// take implements guarded.Take.
-func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out guarded.Outcome, _ error) {
+// take implements middleware.Take.
+func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (out middleware.Outcome, _ error) {
 	cost, err := g.CostOf(r)
 	if err != nil {
 		return out, err
@@ -137,7 +136,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 		g.checkAddress(r, res)
 	}
 	if res.setHeader(answer); !res.Allowed {
-		return guarded.Outcome{DeniedBy: res.Limit}, nil
+		return middleware.Outcome{DeniedBy: res.Limit}, nil
 	}
 	out.Observe = g.observerOf(take, res)
 	if (g.Count != nil || g.refundable) && res.Limit != "" && !res.Backup {

@@ -35,7 +35,7 @@ func (r *Result) hasStatus(status int) bool {
 	return slices.Contains(r.Observe, text) || inClass && slices.Contains(r.Observe, text[:1]+"xx")
 }
 
-// observerOf returns the guarded.Outcome.Observe of an allowed take.
+// observerOf returns the middleware.Outcome.Observe of an allowed take.
 func (g *guard) observerOf(take call, res *Result) func(status int) {
 	if len(res.Observe) == 0 {
 		return nil

@@ -21,9 +21,9 @@ func TestAddressKeyFollowsTrustedProxiesInDecide(t *testing.T) {
 		r.RemoteAddr = peer
 		r.Header.Set("X-Forwarded-For", "2001:db8::7")
 		got := ""
-		g.Decide(r, func(_ *http.Request, _ http.Header, key string, _ map[string]string) (string, func() error, error) {
+		g.Decide(r, func(_ *http.Request, _ http.Header, key string, _ map[string]string) (middleware.Outcome, error) {
 			got = key
-			return "", nil, nil
+			return middleware.Outcome{}, nil
 		})
 		if got != want {
 			t.Errorf("from %q: the key is %q, want %q", peer, got, want)

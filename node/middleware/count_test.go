@@ -26,9 +26,9 @@ func TestAClientGetsNoRefundByLeaving(t *testing.T) {
 	} {
 		ctx, leave := context.WithCancel(t.Context())
 		refunds, g := 0, middleware.Guard{Config: middleware.Config{Count: middleware.Successful}}
-		h := g.RefundingHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { c.serve(w, leave) }),
-			func(*http.Request, http.Header, string, map[string]string) (string, func() error, error) {
-				return "", func() error { refunds++; return nil }, nil
+		h := g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { c.serve(w, leave) }),
+			func(*http.Request, http.Header, string, map[string]string) (middleware.Outcome, error) {
+				return middleware.Outcome{Refund: func() error { refunds++; return nil }}, nil
 			})
 		func() {
 			defer func() { _ = recover() }()
@@ -41,16 +41,16 @@ func TestAClientGetsNoRefundByLeaving(t *testing.T) {
 	}
 }
 
-func countRefunds(refunds *int) middleware.RefundableTake {
-	return func(*http.Request, http.Header, string, map[string]string) (string, func() error, error) {
-		return "", func() error { *refunds++; return nil }, nil
+func countRefunds(refunds *int) middleware.Take {
+	return func(*http.Request, http.Header, string, map[string]string) (middleware.Outcome, error) {
+		return middleware.Outcome{Refund: func() error { *refunds++; return nil }}, nil
 	}
 }
 
 func TestAStreamIsRefundedWhenItBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refunds, g := 0, middleware.Guard{Config: middleware.Config{Count: middleware.Failed}}
-		g.RefundingHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Write([]byte("first"))
 			synctest.Wait()
 			if refunds != 1 {
@@ -71,7 +71,7 @@ func TestCountUsesTheWritersStatusOrWarns(t *testing.T) {
 	for w, want := range map[http.ResponseWriter][2]int{writerWithStatus{httptest.NewRecorder()}: {0, 0}, httptest.NewRecorder(): {2, 1}} {
 		var log strings.Builder
 		refunds, g := 0, middleware.Guard{Config: middleware.Config{Count: middleware.Failed, Logger: slog.New(slog.NewTextHandler(&log, nil))}}
-		h := g.RefundingHandler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { w.WriteHeader(http.StatusUnauthorized) }), countRefunds(&refunds))
+		h := g.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { w.WriteHeader(http.StatusUnauthorized) }), countRefunds(&refunds))
 		for range 2 {
 			h.ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
 		}
@@ -105,7 +105,7 @@ func TestACopiedBodyUsesReadFromAndItsStatusCounts(t *testing.T) {
 		var counted []int
 		g := middleware.Guard{Config: middleware.Config{Count: func(status int) bool { counted = append(counted, status); return true }}}
 		body := strings.Repeat("x", int(c.size))
-		h := g.RefundingHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		h := g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			if c.explicit != 0 {
 				w.WriteHeader(c.explicit)
 			}

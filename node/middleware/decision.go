@@ -10,7 +10,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
-	"github.com/openclaw/edge/node/internal/support/guarded"
 )
 
 // Decision says whether an HTTP request may be served.
@@ -61,11 +60,7 @@ func (d *Decision) Observe(status int) {
 
 // Decide decides one request, and leaves the response to the caller. Applications should call the
 // DecideRequest method of a client or a node instead.
-func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
-	return internals{g}.DecideRequest(r, take.outcome)
-}
-
-func (g internals) DecideRequest(r *http.Request, take guarded.Take) *Decision {
+func (g *Guard) Decide(r *http.Request, take Take) *Decision {
 	if err := g.Check(); err != nil {
 		return new(g.invalid(err))
 	}
@@ -74,7 +69,7 @@ func (g internals) DecideRequest(r *http.Request, take guarded.Take) *Decision {
 	}
 	r, header := withCanonicalHeader(r), http.Header{}
 	d := g.decide(g.withClient(r), header, take)
-	d.guard = g.Guard
+	d.guard = g
 	d.request = r
 	d.header = header
 	d.Headers = map[string]string{}
@@ -84,13 +79,13 @@ func (g internals) DecideRequest(r *http.Request, take guarded.Take) *Decision {
 	return &d
 }
 
-// Admit is like DecideRequest, but adds the rate limit headers to the response's header.
-func (g internals) Admit(r *http.Request, header http.Header, take guarded.Take) Decision {
+// Admit is like Decide, but adds the rate limit headers to the response's header.
+func (g *Guard) Admit(r *http.Request, header http.Header, take Take) Decision {
 	if err := g.Check(); err != nil {
 		return g.invalid(err)
 	}
 	d := g.decide(g.withClient(r), header, take)
-	d.guard, d.request = g.Guard, r
+	d.guard, d.request = g, r
 	return d
 }
 
@@ -116,7 +111,7 @@ func withCanonicalHeader(r *http.Request) *http.Request {
 
 // decide is the implementation shared by the middleware and Decide. It adds the rate limit headers
 // to header.
-func (g *Guard) decide(r *http.Request, header http.Header, take guarded.Take) Decision {
+func (g *Guard) decide(r *http.Request, header http.Header, take Take) Decision {
 	if g.Skip != nil && g.Skip(r) {
 		return Decision{Allowed: true}
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/support/fallback"
-	"github.com/openclaw/edge/node/internal/support/guarded"
 )
 
-// Guard limits requests. Handlers may share one.
+// Guard is what the middleware of a client and that of an embedded node have in common.
+// Applications use those, and need no Guard. Handlers may share one.
 type Guard struct {
 	Config
 
@@ -38,44 +38,25 @@ func (g *Guard) With(cfg Config) *Guard {
 
 // Take takes a request's cost from the bucket for the parameter key or, if that is empty, for the
 // named keys. It sets the RateLimit fields and api.HeaderReason in the parameter answer, which is
-// the response header. refusedBy is the name of the limit that denied the request, or "" if it is
-// allowed.
+// the response header.
 //
 // A block and a cost above the capacity are returned as an *api.Refusal with a Denial. A Refusal
 // with status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the
 // request regardless of OnFailure. Any other 4xx Refusal is a mistake, which never fails open, and
 // all other errors are outages.
-type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
+type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (Outcome, error)
 
-// RefundableTake is like Take, and also returns a function that refunds the tokens. refund may be
-// nil if Config.Count is nil, or if nothing was taken.
-type RefundableTake func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error)
+// Outcome is the result of a Take.
+type Outcome struct {
+	DeniedBy string           // the limit that denied the request, or ""
+	Refund   func() error     // nil: there is nothing to refund
+	Observe  func(status int) // counts the response if its status counts, without blocking; nil: no status does
+	Needs    []string         // with an error: the attributes that the keys read, as a node last reported them
+}
 
 // Handler returns a handler that passes a request to next if take allows it. If the request's
-// context ends during the take, the response is 503. Handler never refunds, so it ignores Config.Count.
+// context ends during the take, the response is 503.
 func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
-	return g.RefundingHandler(next, func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, func() error, error) {
-		refusedBy, err := take(r, answer, key, keys)
-		return refusedBy, nil, err
-	})
-}
-
-// RefundingHandler is Handler with support for Config.Count.
-func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Handler {
-	return internals{g}.Wrap(next, take.outcome)
-}
-
-func (take RefundableTake) outcome(r *http.Request, answer http.Header, key string, keys map[string]string) (guarded.Outcome, error) {
-	deniedBy, refund, err := take(r, answer, key, keys)
-	return guarded.Outcome{DeniedBy: deniedBy, Refund: refund}, err
-}
-
-func init() { guarded.Hook = func(g *Guard) guarded.Guard[Decision] { return internals{g} } }
-
-// internals implements guarded.Guard.
-type internals struct{ *Guard }
-
-func (g internals) Wrap(next http.Handler, take guarded.Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.TrustedProxies != nil {
 			r = forwarded.WithAddress(r, forwarded.ClientByHeader(r, g.TrustedProxies, g.ClientAddressHeader))

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -159,7 +158,7 @@ func TestRecordsOutlastAnOutageOfTheMajority(t *testing.T) {
 				l.start(successor)
 				restarted := time.Now().Unix()
 				time.Sleep(10 * time.Second)
-				if inside.Horizon(successor.Node.Reservations) >= restarted {
+				if successor.Node.Horizon() >= restarted {
 					l.t.Error("a restarted node has forgotten the records at once, and would cancel their refunds")
 				}
 			})

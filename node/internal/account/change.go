@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
 // Change is a write to one customer's account. A nil field leaves the stored value unchanged. An
@@ -299,7 +298,7 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		for i, l := range limits {
 			names[i] = l.Name
 		}
-		return out, errcode.With(api.CodeUnknownLimit,
+		return out, api.WithCode(api.CodeUnknownLimit,
 			api.Refuse("overrides.%.64s: unknown limit; %s", api.Redact(name), api.DidYouMean(name, names, "GET /v1/limits lists them")))
 	case !slices.ContainsFunc(l.Keys, func(key string) bool { return strings.EqualFold(key, c.Key) }):
 		return fail("this limit is not keyed by %s", c.Key)

@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/settings/counter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // retryFor is the minimum time for which the record of a top-up (a grant) is kept, so that a
@@ -139,7 +138,7 @@ func (s *Service) checkNoAllowance(g *GrantWrite) error {
 	if l == nil || g.Revoke || isRetry {
 		return nil
 	}
-	return private.Of(s.Limiter).CheckNoAllowance(l, g.Key)
+	return s.Limiter.CheckNoAllowance(l, g.Key)
 }
 
 // writeHere applies g to this node's memory, without the log, and adds the changed records to w.
@@ -207,7 +206,7 @@ func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, erro
 		return grantDecision{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
-	debt := private.Of(s.Limiter).WithoutEstimates(l, t.Key, before.Debt)
+	debt := s.Limiter.WithoutEstimates(l, t.Key, before.Debt)
 	out := Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: min(debt.Tokens(), float64(t.Tokens))}
 	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
 }

@@ -11,11 +11,11 @@ import (
 )
 
 // Subject returns the view of r that conditions evaluate, and enables keys that come from JWT
-// claims. tokens is a *jwt.Verifier, or nil. Subject is for use within this module.
-func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
+// claims. tokens may be nil.
+func Subject(r *Request, trusted Proxies, tokens *jwt.Verifier) match.Attributes {
 	r.trusted, r.merged = trusted, nil
 	r.isVerified = false
-	r.tokens, _ = tokens.(*jwt.Verifier)
+	r.tokens = tokens
 	return subject{r}
 }
 

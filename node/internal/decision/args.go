@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
 )
@@ -66,7 +65,7 @@ func (args Args) Only(kind string, names []string) error {
 			if HasName(names, "cost") && HasName([]string{"amount", "tokens", "count", "weight", "n"}, a.Name) {
 				advice = "did you mean cost?"
 			}
-			return errcode.With(api.CodeUnknownName,
+			return api.WithCode(api.CodeUnknownName,
 				api.Refuse("%.64s: unknown %s (accepted: %s); %s", api.Redact(a.Name), kind, accepted, api.DidYouMean(a.Name, names, advice)))
 		}
 	}

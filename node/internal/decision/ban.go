@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A limit with count_when takes nothing when a request is decided. Prepare marks the asks whose
@@ -57,7 +56,7 @@ func (s *Service) count(res *Result) {
 	asks := res.Asks()
 	for i := range asks {
 		if a := &asks[i]; res.counting&(1<<i) != 0 && res.matches(a.Limit.CountWhen) {
-			private.Of(s.Limiter).Count(a.Limit, a.Key, cause)
+			s.Limiter.Count(a.Limit, a.Key, cause)
 		}
 	}
 }
@@ -89,7 +88,7 @@ type Watch struct {
 // stays valid when r is reused.
 func Watches(s *Service, r *Result) (all []Watch) {
 	r.eachWatch(func(a *limiter.Ask) {
-		cause := private.Of(s.Limiter).Denials().Keep(denials.Cause{Request: r.request})
+		cause := s.Limiter.Denials().Keep(denials.Cause{Request: r.request})
 		all = append(all, Watch{a.Limit, strings.Clone(a.Key), cause})
 	})
 	return all
@@ -119,7 +118,7 @@ func (s *Service) Report(watches []Watch, status int) (counted int) {
 	for _, w := range watches {
 		w.cause.By, w.cause.Status = denials.ByStatus, status
 		l := s.Limiter.Find(w.Limit.Name) // a reload or a new window may have replaced the limit
-		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && private.Of(s.Limiter).Count(l, w.Key, w.cause) {
+		if l != nil && isBan(l) && l.CountWhen.HasStatus(status) && s.Limiter.Count(l, w.Key, w.cause) {
 			counted++
 		}
 	}

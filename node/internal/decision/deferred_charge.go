@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed
@@ -15,22 +14,12 @@ import (
 // is nil for all other requests.
 func Applied(res *Result) *bool { return res.applied }
 
-// unpaidRecords gives access to unpaid usage, which a node has accepted but the leader of strict
-// limits has yet to charge. It is implemented in reserve/strict_deferred_usage.go.
-type unpaidRecords interface {
-	IsUnpaid(op *limiter.Operation) bool
-	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket
-	KeysOnlyInRecords(l *limiter.Limit) []string
-}
-
-func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations).(unpaidRecords) }
-
 // KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups,
 // a lockout, or usage that the leader of strict limits has yet to charge.
 func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	keys := append(s.Limiter.IdleGrantees(l), limiter.IdleLockouts(s.Limiter, l)...)
 	if !l.InFlight && s.Reservations != nil {
-		keys = append(keys, s.unpaid().KeysOnlyInRecords(l)...)
+		keys = append(keys, s.Reservations.KeysOnlyInRecords(l)...)
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
@@ -44,7 +33,7 @@ func (s *Service) noteApplied(op *limiter.Operation, res *Result) {
 	}
 	isCharge := op.Kind == limiter.OpCharge && res.HasStrict()
 	if isCharge || op.Kind == limiter.OpTake && unlimitedBuckets(res) != nil {
-		res.applied = new(!s.unpaid().IsUnpaid(op))
+		res.applied = new(!s.Reservations.IsUnpaid(op))
 	}
 }
 

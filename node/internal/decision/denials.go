@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/limiter/denials"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Do, TakeAll and TakeEach write to the denial log. Execute does not, because the node that runs a
@@ -45,7 +44,7 @@ func LogMissingKey(s *Service, req *Request, rejection error) {
 	}
 	for _, l := range req.applying(s.Limits(req), nil) {
 		if _, err := req.keyFor(l); !l.Shadow && isBadRequest(err) {
-			table := private.Of(s.Limiter).Denials()
+			table := s.Limiter.Denials()
 			table.Record(&denials.Denial{Limit: l, Reason: api.ReasonNoKey, Cost: req.cost()}, req.described())
 			return
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
@@ -81,7 +80,7 @@ func invalid(err error) error {
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
-			return errcode.With(api.CodeUnknownName, api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name))
+			return api.WithCode(api.CodeUnknownName, api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name))
 		}
 	}
 	if req.HasSize && !req.Clamp && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {

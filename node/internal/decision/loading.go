@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/rejections"
 	"github.com/openclaw/edge/node/internal/lifecycle/startup"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // ErrLoading declines a call to a node that is loading. Clients then try their next node.
@@ -62,7 +61,7 @@ func GateOf(l *limiter.Limiter) *startup.Gate {
 	if l == nil {
 		return new(startup.Gate)
 	}
-	return private.Of(l).StartGate()
+	return l.StartGate()
 }
 
 // RejectionsOf returns the monitor to which front ends report misconfigured callers. The limiter
@@ -71,5 +70,5 @@ func RejectionsOf(l *limiter.Limiter) *rejections.Monitor {
 	if l == nil {
 		return new(rejections.Monitor)
 	}
-	return private.Of(l).Rejections()
+	return l.Rejections()
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/reserve"
 )
 
@@ -127,10 +126,10 @@ func (s *Service) checkReset(req *Request, a limiter.Ask, b *limiter.Bucket) err
 	case a.Limit.Window == crdt.NoWindow:
 		return nil
 	case limiter.IsPrepaid(b) && !s.isRepeatedReset(req, a):
-		return errcode.With(api.CodeNotApplied, api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
+		return api.WithCode(api.CodeNotApplied, api.Refuse("%s is a prepaid balance, and a reset would give all spent credits back; nothing was reset; "+
 			"to change the balance, top it up or revoke a top-up; to reset an allowance, revoke all its top-ups first; to end a lockout, use only=lockout", a.Limit.Name))
 	case req.HasHeaderKey && req.IdempotencyKey == "":
-		return errcode.With(api.CodeNotApplied, api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
+		return api.WithCode(api.CodeNotApplied, api.Refuse("a reset does not read the header Idempotency-Key, so a retry would clear newer usage of %s too; nothing was reset; "+
 			"send the key as the parameter idempotency_key, or remove the header", a.Limit.Name))
 	}
 	return nil

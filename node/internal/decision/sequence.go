@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of
@@ -70,7 +69,7 @@ func (s *Service) ChargeHere(req *Request, res *Result) {
 			limiter.ChargeChain(s.Limiter, a)
 		case a.Exempt:
 		case isBan(a.Limit) && a.Cost > 0:
-			private.Of(s.Limiter).ChargeBan(req.Set.Find(a.Limit.Name), a.Key, a.Cost, res.request)
+			s.Limiter.ChargeBan(req.Set.Find(a.Limit.Name), a.Key, a.Cost, res.request)
 		default:
 			s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
 		}

@@ -45,7 +45,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/reserve"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Service makes decisions. It has no state of its own, and is safe for concurrent use.
@@ -396,13 +395,13 @@ func (s *Service) Refresh(res *Result) {
 // concurrency limit has no bucket, so its running calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
 	b := s.bucket(l, key)
-	b.Debt = private.Of(s.Limiter).WithoutEstimates(l, key, b.Debt)
+	b.Debt = s.Limiter.WithoutEstimates(l, key, b.Debt)
 	return b
 }
 
 func (s *Service) bucket(l *limiter.Limit, key string) limiter.Bucket {
 	if !l.InFlight && s.Reservations != nil && s.Limiter.HasStrict() {
-		return s.unpaid().LookWithUnpaid(l, key)
+		return s.Reservations.LookWithUnpaid(l, key)
 	}
 	if !l.InFlight || s.Reservations == nil {
 		return s.Limiter.LookAt(l, key)

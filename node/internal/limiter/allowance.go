@@ -5,13 +5,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
 // CheckNoAllowance rejects the top-up of a lifetime quota that has an allowance. Such a quota is
 // renewed by resets, and each would give the top-up away again. All plans count, because the
 // customer may move to any of them.
-func (n internals) CheckNoAllowance(l *Limit, key string) error {
+func (n *Limiter) CheckNoAllowance(l *Limit, key string) error {
 	if l.Window != crdt.Lifetime {
 		return nil
 	}
@@ -28,6 +27,6 @@ func (n internals) CheckNoAllowance(l *Limit, key string) error {
 	default:
 		return nil
 	}
-	return errcode.With(api.CodeNotApplied, api.Refuse("%s is a lifetime quota with an allowance %s, so it could not be reset once this top-up is spent; "+
+	return api.WithCode(api.CodeNotApplied, api.Refuse("%s is a lifetime quota with an allowance %s, so it could not be reset once this top-up is spent; "+
 		"nothing was changed; top up a separate quota with a capacity of 0, and link the two with then", l.Name, where))
 }

@@ -59,8 +59,9 @@ func (n *Limiter) readBan(a *Ask) {
 
 func hasToken(l *Limit, level crdt.Milli) bool { return level+l.Withheld+l.Early >= crdt.Token }
 
-// Count counts one request in a ban, and reports whether it did.
-func (n internals) Count(l *Limit, key string, cause denials.Cause) bool {
+// Count counts one request in a limit with count_when, unless the key is exempt, a trusted
+// proxy or banned. It reports whether it did. The cause is logged if that starts a ban.
+func (n *Limiter) Count(l *Limit, key string, cause denials.Cause) bool {
 	if l.Exempts(key) || n.MayCharge(l) != nil {
 		return false
 	}
@@ -79,7 +80,8 @@ func (n *Limiter) isProxy(l *Limit, bucket string) bool {
 	return n.proxies.Overlaps(key.NetworkIn(l.KeySpec, key.Split(len(l.Keys), bucket, room[:0])))
 }
 
-func (n internals) ChargeBan(l *Limit, key string, tokens int64, request denials.Request) {
+// ChargeBan charges a limit with count_when. The request is logged if that starts a ban.
+func (n *Limiter) ChargeBan(l *Limit, key string, tokens int64, request denials.Request) {
 	if !l.Exempts(key) {
 		n.chargeBan(l.For(key), key, min(tokens, crdt.MaxUsed), denials.Cause{By: denials.ByCharge, Request: request})
 	}

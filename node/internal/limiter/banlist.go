@@ -15,7 +15,7 @@ const banBatch = 1000
 
 // EachBan visits the keys that are banned or locked out by one of the limits. It scans the table
 // once, or not at all if no such key can exist.
-func (n internals) EachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
+func (n *Limiter) EachBan(limits []*Limit, visit func(*Limit, api.Ban)) {
 	type candidate struct {
 		bucketOf
 		isLockout bool

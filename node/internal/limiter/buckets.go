@@ -15,15 +15,13 @@ const Segments = limit.Segments
 // Buckets exposes all buckets of a Limiter as a replicated collection (see node/internal/replica), for
 // gossip and the persistent stores.
 type Buckets struct {
-	collection
+	store.Collection
 	limiter *Limiter
 }
 
-type collection = store.Collection
-
 // Buckets returns the limiter's buckets as a replicated collection.
 func (n *Limiter) Buckets() *Buckets {
-	return &Buckets{collection: n.store.Collection(n.limits, n.hear), limiter: n}
+	return &Buckets{Collection: n.store.Collection(n.limits, n.hear), limiter: n}
 }
 
 // SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent
@@ -31,7 +29,7 @@ func (n *Limiter) Buckets() *Buckets {
 // within this module.
 func SlidingBuckets(n *Limiter) *Buckets {
 	b := n.Buckets()
-	store.SelectCells(&b.collection)
+	store.SelectCells(&b.Collection)
 	return b
 }
 
@@ -43,7 +41,7 @@ func (b *Buckets) Load(batch []byte, made time.Time, clock crdt.Readings) error 
 		n.limits.Loading(batch)
 		n.following.Add(-1)
 	}
-	return b.collection.Load(batch, made, clock)
+	return b.Collection.Load(batch, made, clock)
 }
 
 // hear handles a set of limits received from a peer. While this node is starting, it applies the

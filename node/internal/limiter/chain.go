@@ -299,7 +299,7 @@ func ChargeChain(n *Limiter, a *Ask) {
 	payers := c.confirmed()
 	shares, _ := payers.split(a.Cost)
 	for i, l := range c.limits[:c.n] {
-		_, a.Chain.Overflow[i] = n.adjustAt(l, a.Key, shares[i])
+		_, a.Chain.Overflow[i] = n.AdjustAt(l, a.Key, shares[i])
 	}
 	a.Chain.Spent = shares
 	a.Chain.ReachesStrict = a.Chain.ReachesStrict || strict

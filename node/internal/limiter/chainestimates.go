@@ -2,22 +2,43 @@ package limiter
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // An open estimate holds room in a whole spending chain, but does not decide which quota pays for
 // other usage. So usage is split by what confirmed usage has left of each quota, and can overdraw a
 // quota by the estimates in it.
 
-func (n internals) UseEstimates(e private.Estimates) any {
+// Estimates tells a limiter what open reservations hold in the quotas of spending chains. While it
+// is locked, no reservation changes a bucket.
+type Estimates interface {
+	sync.Locker
+	// MayHold reports whether a key has estimates in the chain that starts at first, and that chain
+	// is split by confirmed usage. It needs no lock.
+	MayHold(first *Limit, key string) bool
+	// MayPassOn reports whether a key has estimates in the quota l that later quotas pay for if
+	// they no longer fit. It needs no lock.
+	MayPassOn(l *Limit, key string) bool
+	// Held returns the estimates in one quota. The caller holds the lock.
+	Held(l *Limit, key string) crdt.Milli
+	// Reserved returns the estimates of the open reservations on a bucket, and Keys the keys that
+	// may have some. Neither needs the lock.
+	Reserved(l *Limit, key string) crdt.Milli
+	Keys(l *Limit) []string
+}
+
+// UseEstimates gives the limiter the estimates in its spending chains, before its first use. It
+// returns a view for callers that have locked them.
+func (n *Limiter) UseEstimates(e Estimates) (locked *Limiter) {
 	n.estimates = e
 	n.locked = &Limiter{shared: n.shared, store: n.store, freedBy: n.freedBy, estimates: e}
 	return n.locked
 }
 
-func (n internals) WithoutEstimates(l *Limit, key string, excess crdt.Milli) crdt.Milli {
+// WithoutEstimates returns how much of a bucket's excess over its capacity is a debt.
+func (n *Limiter) WithoutEstimates(l *Limit, key string, excess crdt.Milli) crdt.Milli {
 	if excess == 0 || !n.mayPassOn(l) {
 		return excess
 	}

@@ -103,11 +103,9 @@ func (n *Limiter) creditHere(a *Ask) {
 func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
 
 // AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
-func (n *Limiter) AdjustAt(l *Limit, key string, more int64) { n.adjustAt(l, key, more) }
-
-// adjustAt implements AdjustAt. It reports whether a charge went to an overflow bucket, and how
-// many whole tokens of it fit there, or into a ban.
-func (n *Limiter) adjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
+// It reports whether a charge went to an overflow bucket, and how many whole tokens of it fit
+// there, or into a ban.
+func (n *Limiter) AdjustAt(l *Limit, key string, more int64) (fitted int64, overflowed bool) {
 	n.start.Use()
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return 0, false
@@ -210,7 +208,7 @@ func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 	if n.cfg.TopUp != nil {
 		return n.cfg.TopUp(l, key, tokens)
 	}
-	if err := (internals{n}).CheckNoAllowance(l, key); err != nil {
+	if err := n.CheckNoAllowance(l, key); err != nil {
 		return err
 	}
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {

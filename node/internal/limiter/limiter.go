@@ -22,7 +22,6 @@ import (
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Limiter holds the limits in force and their buckets. It answers takes from memory, from any goroutine.
@@ -31,8 +30,8 @@ type Limiter struct {
 	store   *store.Store
 	freedBy func(l *Limit, key string, tokens int64) (time.Time, bool) // see Config.FreedBy
 
-	estimates private.Estimates // nil: there are no reservations
-	locked    *Limiter          // the view for callers that have locked estimates; nil in that view
+	estimates Estimates // nil: there are no reservations
+	locked    *Limiter  // the view for callers that have locked estimates; nil in that view
 }
 
 // shared is what a Limiter shares with the working copy of the leader of strict limits.

@@ -54,7 +54,9 @@ func (n *Limiter) roll() {
 	}
 }
 
-func (n internals) ResumeShares(shares map[string]float64) {
+// ResumeShares lets a node that was away only briefly spend what its previous run could. The
+// map is from limit.ShareOf, and must not change.
+func (n *Limiter) ResumeShares(shares map[string]float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.registry.Shares = shares

@@ -26,6 +26,7 @@ const (
 	OpShare  // merge a charge or a settlement that the sender has applied to its own state
 	OpCharge // used only with an idempotency key, see Operation.Key
 	OpRefund // refund the take that had the same idempotency key
+	OpRenew  // renew the reservation ID for TTL; the Cost of each ask is the usage of one limit
 )
 
 // Repeat says whether the coordinator had already seen an operation's idempotency key. It is for

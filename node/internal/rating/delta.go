@@ -6,12 +6,10 @@ import (
 
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/internal/replica/delta"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-func init() {
-	private.DeltasOf = func(pages any) delta.Collection { return &deltas{r: pages.(*Pages).r} }
-}
+// Deltas returns the part of the pages that saves only what has changed.
+func (p *Pages) Deltas() delta.Collection { return &deltas{r: p.r} }
 
 // deltas saves the pages that have changed. Votes merge in any order and are never evicted, so a
 // delta needs to hide no older copy.

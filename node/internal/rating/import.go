@@ -12,8 +12,22 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
+
+// ImportOptions are the options of Ratings.Import.
+type ImportOptions struct {
+	ratingcsv.Options
+	DryRun   bool // only check the file
+	Add      bool // accept totals for subjects that have other votes
+	LastWins bool // accept opposite votes of a rater on a subject, and keep the last
+}
+
+// Imported says what has become of the rows of a file. The others were already imported.
+type Imported struct {
+	Changed    int
+	Superseded int // the rater has voted or withdrawn in the cluster
+	Warnings   []string
+}
 
 // An import is merged like the state of a peer, so it counts once however often and wherever it is
 // repeated.
@@ -29,7 +43,7 @@ var importSlot = crdt.SlotID{Serial: 1}
 
 // importPlan compares a file with the ratings, and collects what it would change.
 type importPlan struct {
-	private.Imported
+	Imported
 	r     *Ratings
 	limit *limiter.Limit
 	add   bool
@@ -68,27 +82,28 @@ type importVote struct {
 	value int8
 }
 
-func (r operator) Import(file *ratingcsv.File, options private.ImportOptions) (private.Imported, error) {
-	p := importPlan{r: r.Ratings, limit: r.votingLimit(), add: options.Add, stamp: crdt.Stamp(r.Wall().UnixMilli())}
+// Import checks a whole file, and then merges it. After an error, nothing has changed.
+func (r *Ratings) Import(file *ratingcsv.File, options ImportOptions) (Imported, error) {
+	p := importPlan{r: r, limit: r.votingLimit(), add: options.Add, stamp: crdt.Stamp(r.Wall().UnixMilli())}
 	plan := p.planVotes
 	if file.HasTotals {
 		plan = p.planTotals
 	}
 	for _, rows := range file.Subjects {
 		if err := plan(rows); err != nil {
-			return private.Imported{}, err
+			return Imported{}, err
 		}
 	}
 	if v := p.reversals; v.count > 0 {
 		found := fmt.Sprintf("line %d: this rater has the opposite vote on %.64q on line %d (changed votes in the file: %d)",
 			v.line, v.subject, v.previous, v.count)
 		if !options.LastWins {
-			return private.Imported{}, api.Refuse("%s; keep one row of each, or sort the oldest first and use --last-wins (over HTTP, ?last_wins=true)", found)
+			return Imported{}, api.Refuse("%s; keep one row of each, or sort the oldest first and use --last-wins (over HTTP, ?last_wins=true)", found)
 		}
 		p.Warnings = append(p.Warnings, found+"; the last row of each counts")
 	}
 	if err := options.Memory.Check(memory.Need{Data: p.bytes + p.votes*heapPerVote}); err != nil {
-		return private.Imported{}, err
+		return Imported{}, err
 	}
 	if !options.DryRun {
 		p.apply()

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 func (n *node) importText(text string) error {
 	file, err := ratingcsv.Read(strings.NewReader(text), ratingcsv.Options{})
 	if err == nil {
-		_, err = operator{n.Ratings}.Import(file, private.ImportOptions{})
+		_, err = n.Ratings.Import(file, ImportOptions{})
 	}
 	return err
 }

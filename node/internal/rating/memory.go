@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The average heap of each item, in bytes.
@@ -16,19 +15,18 @@ const (
 	heapPerSlot    = 60 // of anonymous votes
 )
 
-func init() {
-	private.RatingBytes = func(ratings any) (bytes int64, own, copied uint32) {
-		r := ratings.(*Ratings)
-		r.pages.RLock()
-		defer r.pages.RUnlock()
-		bytes = int64(len(r.subjects))*heapPerSubject + r.names + r.votes*heapPerVote + r.slots*heapPerSlot
-		return bytes, r.own, uint32(len(r.subjects)) - r.own
-	}
+// HeapBytes returns the heap that the ratings need, and how many subjects came from votes on this
+// node and from elsewhere.
+func (r *Ratings) HeapBytes() (bytes int64, own, copied uint32) {
+	r.pages.RLock()
+	defer r.pages.RUnlock()
+	bytes = int64(len(r.subjects))*heapPerSubject + r.names + r.votes*heapPerVote + r.slots*heapPerSlot
+	return bytes, r.own, uint32(len(r.subjects)) - r.own
 }
 
 // checkMemory rejects a ballot that adds an item for which --max-memory leaves no room.
 func (r *Ratings) checkMemory(b *Ballot, isNewSubject bool) error {
-	budget := private.Of(r.Takes).Store().Budget()
+	budget := r.Takes.Store().Budget()
 	if budget.Admits(memory.Ratings) || !isNewSubject && budget.AdmitsKnown(memory.Ratings) {
 		return nil
 	}

@@ -12,7 +12,8 @@ import (
 
 func subjectBytes(nameLength int) int64 { return heapPerSubject + memory.TextBytes(nameLength) }
 
-func (r operator) RestoreNeeds() func(batch []byte) memory.Need {
+// RestoreNeeds returns a function that estimates what each batch of one backup needs.
+func (r *Ratings) RestoreNeeds() func(batch []byte) memory.Need {
 	// A subject has an entry for each page. The batches of a segment have a 64th of the subjects,
 	// so a small cache lets nearly all count once.
 	counted := make([]uint64, 1<<16)

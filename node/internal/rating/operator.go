@@ -7,15 +7,9 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/rating/ranking"
 	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-func init() {
-	private.RatingsOf = func(r any) private.Ratings { return operator{r.(*Ratings)} }
-}
-
-// operator implements private.Ratings.
-type operator struct{ *Ratings }
+// This file has the operations on all subjects, which only operators use. Votes go on while they run.
 
 // underOneLock is how many subjects or votes a long operation handles before it lets requests in.
 const underOneLock = 256
@@ -27,7 +21,7 @@ func (r *Ratings) votingLimit() *limiter.Limit {
 }
 
 // byName yields the subjects that have votes and sort after a name. It holds no lock while it yields.
-func (r operator) byName(after string) iter.Seq[ranking.Entry] {
+func (r *Ratings) byName(after string) iter.Seq[ranking.Entry] {
 	return func(yield func(ranking.Entry) bool) {
 		buffer := make([]ranking.Entry, underOneLock)
 		for n := len(buffer); n == len(buffer); {
@@ -44,7 +38,8 @@ func (r operator) byName(after string) iter.Seq[ranking.Entry] {
 	}
 }
 
-func (r operator) Totals() iter.Seq[ratingcsv.Subject] {
+// Totals yields the subjects that have votes, by name.
+func (r *Ratings) Totals() iter.Seq[ratingcsv.Subject] {
 	return func(yield func(ratingcsv.Subject) bool) {
 		for e := range r.byName("") {
 			if !yield(ratingcsv.Subject{Name: e.Subject, Up: e.Up, Down: e.Down}) {
@@ -54,8 +49,11 @@ func (r operator) Totals() iter.Seq[ratingcsv.Subject] {
 	}
 }
 
-// VotesOf tries every subject, because votes are stored under a hash of both subject and rater.
-func (r operator) VotesOf(rater, after string) iter.Seq2[string, int] {
+// VotesOf yields the subjects whose names sort after the given one, in that order, if the rater
+// has a vote on them, and that vote.
+//
+// It tries every subject, because votes are stored under a hash of both subject and rater.
+func (r *Ratings) VotesOf(rater, after string) iter.Seq2[string, int] {
 	l := r.votingLimit()
 	return func(yield func(string, int) bool) {
 		for e := range r.byName(after) {
@@ -67,7 +65,8 @@ func (r operator) VotesOf(rater, after string) iter.Seq2[string, int] {
 	}
 }
 
-func (r operator) Withdraw(rater string) (withdrawn int) {
+// Withdraw withdraws all votes of a rater, and returns their number.
+func (r *Ratings) Withdraw(rater string) (withdrawn int) {
 	l := r.votingLimit()
 	for name := range r.VotesOf(rater, "") {
 		b := Ballot{Subject: name, Rater: rater}

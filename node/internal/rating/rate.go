@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Ballot is one request to rate.
@@ -61,7 +60,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes, Start: private.Of(r.Takes).StartGate()}, decision.Request{Name: r.RatingsLimit(), Key: b.Payer, Cost: 1, HasCost: true}
+	takes, req := decision.Service{Limiter: r.Takes, Start: r.Takes.StartGate()}, decision.Request{Name: r.RatingsLimit(), Key: b.Payer, Cost: 1, HasCost: true}
 	l := takes.Limit(&req)
 	rater := b.registers(l)
 	takes.Start.Wait() // for the stored votes

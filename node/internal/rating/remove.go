@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // An operator removes subjects for good: their votes are gone, and they take no more.
@@ -43,7 +42,7 @@ var errRemoved = &api.Refusal{Status: http.StatusGone, Detail: "this subject was
 // RemoveRatings removes the subject of that name, or with prefix all whose names begin so, and tells how many
 // there were.
 func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err error) {
-	private.Of(r.Takes).StartGate().Use()
+	r.Takes.StartGate().Use()
 	stamp := crdt.StampAt(r.Wall())
 	var found []*subject
 	r.pages.Walk(func(_ uint32, p *votePage) {

@@ -12,7 +12,7 @@ import (
 
 // The usage of a spending chain is split by confirmed usage: an open estimate does not decide which
 // quota pays, and a settlement has no claim on the quotas that held its estimate. See "Spending
-// chains" in DESIGN.md. Callers hold mu, unless private.Estimates says otherwise.
+// chains" in DESIGN.md. Callers hold mu, unless limiter.Estimates says otherwise.
 
 // splitsByConfirmed reports whether these rules apply to the chain that starts at l. They do not
 // if a quota forgets the usage of its previous window, whose end would then leave usage unbilled.
@@ -25,7 +25,7 @@ func (r *Reservations) splitsByConfirmed(l *limiter.Limit) bool {
 	return !forgetsWindows
 }
 
-// estimates implements private.Estimates.
+// estimates implements limiter.Estimates.
 type estimates struct{ r *Reservations }
 
 func (e estimates) Lock()   { e.r.mu.Lock() }

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve/estimate"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A settlement of a spending chain replicates only its total usage. One node then divides that
@@ -251,7 +250,7 @@ func (r *Reservations) room(head *reservation, p *portion) int64 {
 	if b.Limit.Unlimited {
 		return crdt.MaxUsed
 	}
-	level, overflows := private.Of(r.Takes).Store().OverflowLevel(b.Limit, head.Key)
+	level, overflows := r.Takes.Store().OverflowLevel(b.Limit, head.Key)
 	if !overflows {
 		level = b.Level
 	}

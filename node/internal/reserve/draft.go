@@ -9,15 +9,15 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-// draft is the working copy in which the leader of strict limits executes requests before the Raft
-// log commits them. An edit is the change that one log entry makes. draft implements private.Draft
-// with a second Reservations table, which copies a record from the node's own table when it first
+// Draft is the working copy in which the leader of strict limits executes requests before the Raft
+// log commits them. An edit is the change that one log entry makes. It is not safe for concurrent use.
+//
+// It has a second Reservations table, which copies a record from the node's own table when it first
 // looks the record up. That second table does no periodic work, and holds a record only until its
 // last change is committed.
-type draft struct {
+type Draft struct {
 	table   *Reservations // the second table
 	base    *Reservations // the node's own table, which is locked during an edit
 	buckets store.Draft
@@ -27,20 +27,20 @@ type draft struct {
 	packedAs map[Part]uint64 // for each record, the number of the last edit that has packed it
 }
 
-// NewDraft implements private.State.
-func (s state) NewDraft() private.Draft {
-	d := &draft{base: s.r, loaded: map[hash]bool{}, packedAs: map[Part]uint64{}}
-	cfg := s.r.Config
+// NewDraft returns an empty working copy.
+func (r *Reservations) NewDraft() *Draft {
+	d := &Draft{base: r, loaded: map[hash]bool{}, packedAs: map[Part]uint64{}}
+	cfg := r.Config
 	cfg.Writer = store.DraftWriter(cfg.Writer)
 	cfg.Journal = nil
 	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
 		return d.table.FreedBy(l, key, tokens)
 	}
-	cfg.Takes = private.Of(cfg.Takes).WithStore(private.Of(cfg.Takes).Store().WithDraft(&d.buckets), freedBy).(*limiter.Limiter)
+	cfg.Takes = cfg.Takes.WithStore(cfg.Takes.Store().WithDraft(&d.buckets), freedBy)
 	d.table = New(cfg)
 	d.table.draft = d
-	d.table.counts = s.r.counts
-	d.table.bounds = s.r.bounds
+	d.table.counts = r.counts
+	d.table.bounds = r.bounds
 	return d
 }
 
@@ -52,8 +52,11 @@ func (r *Reservations) committed() *Reservations {
 	return r
 }
 
-// Edit implements private.Draft.
-func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, changed bool) {
+// Edit calls the function change with a table whose field Takes is the working
+// copy's limiter. It returns all buckets and records that the function has used, and whether a
+// record has changed. The node's own records are locked during the call. The parameter number must
+// increase with each call.
+func (d *Draft) Edit(number uint64, change func(*Reservations)) (e Effects, changed bool) {
 	r, base := d.table, d.base
 	base.mu.Lock()
 	defer base.mu.Unlock()
@@ -85,7 +88,7 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 
 // reviewQueued applies the charges and refunds that the queued records still require, as the next
 // tick would in the node's own table.
-func (d *draft) reviewQueued() {
+func (d *Draft) reviewQueued() {
 	r := d.table
 	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more records
 		r.review(r.queue[reviewed], r.Wall().Unix())
@@ -101,7 +104,7 @@ func (d *draft) reviewQueued() {
 // their buckets, which puts those into the entry too, so that no node gets a record without the
 // bucket changes that it accounts for. It marks the settled amounts as final, so that they outrank
 // a different amount that a rejoining node may bring.
-func (d *draft) packRecords(number uint64) []byte {
+func (d *Draft) packRecords(number uint64) []byte {
 	var packer reservations.Packer
 	var asks []limiter.Ask
 	for _, h := range d.order {
@@ -112,7 +115,7 @@ func (d *draft) packRecords(number uint64) []byte {
 			asks = d.table.appendBucket(asks, rec)
 		}
 	}
-	buckets := private.Of(d.table.Takes).Store()
+	buckets := d.table.Takes.Store()
 	for i := range asks {
 		b := buckets.Open(asks[i].Limit, asks[i].Key, store.Find)
 		b.Close()
@@ -120,8 +123,8 @@ func (d *draft) packRecords(number uint64) []byte {
 	return packer.Take(nil)
 }
 
-// Release implements private.Draft.
-func (d *draft) Release(number uint64) {
+// Release discards the effects of the edits up to number, once they have been applied to the node's own table.
+func (d *Draft) Release(number uint64) {
 	d.buckets.Release(number)
 	for id, packedAs := range d.packedAs {
 		if packedAs <= number {
@@ -164,7 +167,7 @@ func (r *Reservations) loadFamily(f family) {
 }
 
 // merge merges a record of the node's own table into the working copy.
-func (d *draft) merge(from *reservation) {
+func (d *Draft) merge(from *reservation) {
 	r := d.table
 	now := r.Wall().Unix()
 	rec := r.getOrCreate(from.ID, from.Request, now)
@@ -181,7 +184,7 @@ func (d *draft) merge(from *reservation) {
 
 // openHolds returns the tokens that a key's open reservations hold, by deadline. If both the
 // working copy and the node's own table have a record, it uses the working copy's version.
-func (d *draft) openHolds(limit, key string) []hold {
+func (d *Draft) openHolds(limit, key string) []hold {
 	var sum keyShare
 	if k := d.base.shares.find(limit, key); k != nil {
 		sum.open = k.open

@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -17,8 +16,8 @@ import (
 type testLeader struct {
 	*node
 	t       *testing.T
-	working private.Draft
-	entries []private.Effects
+	working *Draft
+	entries []Effects
 	applied int
 	ids     []string // IDs of the reservations that it has made
 }
@@ -29,17 +28,17 @@ func newTestLeader(t *testing.T) *testLeader {
 		c.Limits = append(c.Limits, crdt.Definition{Name: "slots", Capacity: 3 * crdt.Token, MaxBuckets: 10, Strict: true, Settings: crdt.Settings{InFlight: true}})
 	})
 	n.Begin()
-	return &testLeader{node: n, t: t, working: state{n.Reservations}.NewDraft()}
+	return &testLeader{node: n, t: t, working: n.Reservations.NewDraft()}
 }
 
 func (l *testLeader) edit(change func(*Reservations)) {
-	e, _ := l.working.Edit(uint64(len(l.entries)+1), func(r any) { change(r.(*Reservations)) })
+	e, _ := l.working.Edit(uint64(len(l.entries)+1), func(r *Reservations) { change(r) })
 	l.entries = append(l.entries, e)
 }
 
 func (l *testLeader) commit(upTo int) {
 	for ; l.applied < upTo; l.applied++ {
-		if err := (state{l.Reservations}).Apply(l.entries[l.applied], time.Now(), true); err != nil {
+		if err := l.Reservations.Apply(l.entries[l.applied], time.Now(), true); err != nil {
 			l.t.Fatal(err)
 		}
 	}
@@ -106,7 +105,7 @@ func TestWorkingCopyIsIndependentOfCommits(t *testing.T) {
 					t.Fatalf("step %d: the node shows %s, want %s", step, got, want)
 				}
 			}
-			if held := prompt.working.(*draft).table.held.Load(); held != 0 {
+			if held := prompt.working.table.held.Load(); held != 0 {
 				t.Errorf("the working copy keeps %d committed records", held)
 			}
 		})
@@ -124,11 +123,11 @@ func TestUnpaidAttemptsOfSeveralNodesArePaidOnce(t *testing.T) {
 			cutOff.Reservations.Tick()
 			wantLevel(t, cutOff.node, "ann", 300)
 
-			if _, err := (Strict{leader.Reservations}).Merge(Strict{cutOff.Reservations}.Pack(nil, parts)); err != nil {
+			if _, err := leader.Reservations.MergeLogged(cutOff.Reservations.PackLogged(nil, parts)); err != nil {
 				t.Fatal(err)
 			}
 			leader.Reservations.Tick()
-			owed := state{leader.Reservations}.Owed(10)
+			owed := leader.Reservations.Owed(10)
 			leader.edit(func(r *Reservations) { r.Review(owed) })
 			leader.commit(len(leader.entries))
 			wantLevel(t, leader.node, "ann", 230)
@@ -150,20 +149,20 @@ func TestARetryOfAChargeThatTheLeaderHasTakenOverIsARepetition(t *testing.T) {
 			return op, parts
 		}
 		send := func(from, to *testLeader, parts []Part) {
-			if _, err := (Strict{to.Reservations}).Merge(Strict{from.Reservations}.Pack(nil, parts)); err != nil {
+			if _, err := to.Reservations.MergeLogged(from.Reservations.PackLogged(nil, parts)); err != nil {
 				t.Fatal(err)
 			}
 			to.Reservations.Tick()
 		}
 		_, parts := charge()
 		send(cutOff, leader, parts)
-		owed := state{leader.Reservations}.Owed(10)
+		owed := leader.Reservations.Owed(10)
 		leader.edit(func(r *Reservations) { r.Review(owed) })
 		leader.commit(1)
 		cutOff.recordOf(&limiter.Operation{Kind: limiter.OpCharge, Key: [12]byte{1}}, &cutOff.asks("bench", 70)[0]).Void = true
 
 		retry, parts := charge()
-		if retry.Repeat != limiter.Again || !(state{cutOff.Reservations}).IsUnpaid(retry) {
+		if retry.Repeat != limiter.Again || !cutOff.Reservations.IsUnpaid(retry) {
 			t.Errorf("the retry is a %v, or is reported as applied", retry.Repeat)
 		}
 		send(cutOff, leader, parts)

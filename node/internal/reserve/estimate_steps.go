@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve/estimate"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // changeOf describes the change of so many more tokens, which have brought a record's account to net.
@@ -39,7 +38,7 @@ func (r *Reservations) execute(l *limiter.Limit, rec *reservation, key string, s
 	case estimate.TakeBack:
 		r.Takes.TakeBack(l, key, s.Tokens, rec.refunds)
 	case estimate.RefundCarried:
-		store.RefundCarried(private.Of(r.Takes).Store(), l, key, toMilli(-s.Tokens))
+		store.RefundCarried(r.Takes.Store(), l, key, toMilli(-s.Tokens))
 	case estimate.AdjustPrevious:
 		previous := l.Previous()
 		if rec.made() < previous.Start().Unix() || !r.adjustExactly(previous, rec, s.Tokens) {

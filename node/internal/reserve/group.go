@@ -14,7 +14,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve/compact"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The reservation of a group consists of parts: one record for each limit that counts an amount or
@@ -199,7 +198,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			if a.Limit.InFlight { // gossip waits for mu, so it finds the record
-				private.Of(r.Takes).Store().NoteUse(crdt.Milli(a.Cost)*crdt.Token, a.Level)
+				r.Takes.Store().NoteUse(crdt.Milli(a.Cost)*crdt.Token, a.Level)
 			}
 			split := r.splitOf(a, reservations.Reserve, now)
 			rec := r.getOrCreate(r.partID(base, group, a.Limit.Name), reservations.Reserve, now)

@@ -26,7 +26,7 @@ const (
 	maxGrace = 60
 	// lateRetention is how much longer it stands still, in seconds, if a voter starts with an
 	// overdue record that has yet to be applied. A snapshot can save that record before the leader
-	// applies it, and a restore trusts such a copy for this long: see storedRecords.isObsolete.
+	// applies it, and a restore trusts such a copy for this long: see StoredRecords.isObsolete.
 	lateRetention = int64(reservations.Kept / time.Second)
 	// maxAbsence is the longest time, in seconds, for which the horizon waits for an unreachable
 	// member, which may hold usage that the leader has yet to charge.
@@ -46,22 +46,24 @@ type horizon struct {
 }
 
 // Horizon returns the time before which this node may have forgotten records of strict limits.
-func (s Strict) Horizon() int64 { return s.R.horizon.at.Load() }
+func (r *Reservations) Horizon() int64 { return r.horizon.at.Load() }
 
 // RaiseHorizon advances the horizon to a time in Unix seconds, unless it is later already. The time
 // comes from this node's last run, from the log, or from a peer whose state this node has copied.
-func (s Strict) RaiseHorizon(to int64) {
-	if to <= s.Horizon() {
+func (r *Reservations) RaiseHorizon(to int64) {
+	if to <= r.Horizon() {
 		return
 	}
-	s.R.mu.Lock()
-	defer s.R.mu.Unlock()
-	s.R.raiseHorizon(to)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.raiseHorizon(to)
 }
 
-// NextHorizon implements private.State.
-func (s state) NextHorizon() (at int64, isDue bool) {
-	h := &s.r.horizon
+// NextHorizon returns the Unix time in seconds up to which ended records could now be
+// forgotten, and whether any record is kept only because the horizon has not advanced yet. The
+// horizon is the time, set by the leader through the log, before which nodes may forget records.
+func (r *Reservations) NextHorizon() (at int64, isDue bool) {
+	h := &r.horizon
 	return max(h.at.Load(), h.next.Load()), h.isDue.Load()
 }
 

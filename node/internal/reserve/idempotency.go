@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A request with an idempotency key leaves a record for each of its limits. A retry that finds
@@ -307,7 +306,7 @@ func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 		noteOverflow(a)
 		return a.Cost
 	}
-	fitted, overflowed := private.Of(r.Takes).Charge(a.Limit, a.Key, a.Cost)
+	fitted, overflowed := r.Takes.AdjustAt(a.Limit, a.Key, a.Cost)
 	if a.Limit.CountWhen != nil { // a ban has no debt, so taking back the whole cost would lift it
 		a.Cost = fitted
 	}

@@ -3,7 +3,6 @@ package reserve
 import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const (
@@ -12,15 +11,14 @@ const (
 	workingPerDebt = 550 // bytes of a record that ReadBackup keeps decoded
 )
 
-func init() {
-	private.ReservationsNeed = func(r any, batch []byte) (need memory.Need) {
-		holders := map[bucketName]bool{}
-		_ = reservations.Each(batch, func(in *reservations.Reservation) { // the restore reports the error
-			need.Add(r.(*Reservations).restoreNeed(in, holders))
-		})
-		need.Data += int64(len(holders)) * heapPerHolder
-		return need
-	}
+// RestoreNeed estimates the heap that the restore of one batch needs.
+func (r *Reservations) RestoreNeed(batch []byte) (need memory.Need) {
+	holders := map[bucketName]bool{}
+	_ = reservations.Each(batch, func(in *reservations.Reservation) { // the restore reports the error
+		need.Add(r.restoreNeed(in, holders))
+	})
+	need.Data += int64(len(holders)) * heapPerHolder
+	return need
 }
 
 // restoreNeed estimates the heap for restoring one record, and adds the bucket of a new open one to

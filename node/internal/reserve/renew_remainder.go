@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve/estimate"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A renewal reserves the unused remainder of an estimate again, normally in the current bucket. If
@@ -144,7 +143,7 @@ func (r *Reservations) chargeRemainder(rest *remainder, head *reservation, now i
 	if r.isHeldWithoutDebt(l, rest.old) { // such a bucket cannot go into debt, so it would drop a part of the charge
 		carried = r.carryOver(*rest)
 	}
-	fitted, overflowed := private.Of(r.Takes).Charge(l, head.Key, rest.tokens-carried)
+	fitted, overflowed := r.Takes.AdjustAt(l, head.Key, rest.tokens-carried)
 	if overflowed {
 		rest.tokens, rest.from.overflow = fitted, true
 	}
@@ -170,7 +169,7 @@ func (r *Reservations) keepInOverflow(l *limiter.Limit, rest *remainder) bool {
 		r.Takes.Refund(l, key, carried, &old.refunds)
 		carried = 0
 	}
-	fitted, _ := private.Of(r.Takes).Charge(l, key, rest.tokens-carried)
+	fitted, _ := r.Takes.AdjustAt(l, key, rest.tokens-carried)
 	rest.tokens, rest.from.overflow = carried+fitted, true
 	return true
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // errRenewalUndecided is returned if the leader has not confirmed a renewal. The client must not
@@ -33,7 +32,7 @@ func (r *Reservations) renewsOnLeader(parts []part) bool {
 
 // renewalFor returns the operation that asks the leader to renew a reservation.
 func renewalFor(id string, ttl time.Duration, parts []part) *limiter.Operation {
-	op := &limiter.Operation{Kind: private.OpRenew, ID: id, TTL: ttl}
+	op := &limiter.Operation{Kind: limiter.OpRenew, ID: id, TTL: ttl}
 	for _, p := range parts {
 		op.Reservations = append(op.Reservations, p.id)
 		if !p.unreported {

@@ -144,7 +144,7 @@ func TestARenewalWaitsForAStrictPartUntilAfterAnElection(t *testing.T) {
 			}
 			deliver := func(limit string) {
 				base, _ := peer.parseID(made.ID, time.Now().Unix())
-				_, batch := Strict{peer.Reservations}.Pack(nil, []Part{peer.partID(base, "chat", limit)})
+				_, batch := peer.Reservations.PackLogged(nil, []Part{peer.partID(base, "chat", limit)})
 				if _, err := n.Reservations.StoreStrict(batch); err != nil {
 					t.Fatal(err)
 				}

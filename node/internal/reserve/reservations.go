@@ -14,7 +14,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Reservations are estimates that were taken from buckets, to be replaced by what was really used (reserve.go). Peers
@@ -32,7 +31,7 @@ type Reservations struct {
 	held   atomic.Int64 // how many
 	shares shares
 	bounds bounds
-	draft  *draft // nil unless this is the table of a working copy
+	draft  *Draft // nil unless this is the table of a working copy
 
 	locked *limiter.Limiter // replaces Takes for spending chains while mu is held
 
@@ -183,7 +182,7 @@ func New(cfg Config) *Reservations {
 		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
 	if cfg.Takes != nil {
-		r.locked = private.Of(cfg.Takes).UseEstimates(estimates{r}).(*limiter.Limiter)
+		r.locked = cfg.Takes.UseEstimates(estimates{r})
 	}
 	return r
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // SettleTogether records the actual usage of a reservation, for each limit that has a part in it.
@@ -27,7 +26,7 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 // before its restart.
 func (r *Reservations) awaitStart() {
 	if r.draft == nil { // the leader's working copy must not wait, as it is used under a lock that startup needs
-		private.Of(r.Takes).StartGate().Wait()
+		r.Takes.StartGate().Wait()
 	}
 }
 
@@ -174,7 +173,7 @@ func (r *Reservations) noteEnd(rec *reservation, used int64) {
 		amount = crdt.Milli(rec.Cost) * crdt.Token
 		left = crdt.Milli(r.Takes.MaxInFlight(l.For(rec.Key))-r.Reserved(l, rec.Key))*crdt.Token - amount
 	}
-	private.Of(r.Takes).Store().NoteUse(amount, left)
+	r.Takes.Store().NoteUse(amount, left)
 }
 
 // usualParts is how many parts of a reservation are handled without allocating.

@@ -9,14 +9,9 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/replica/delta"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Snapshots store each record with its bucket: see store.Records.
-
-func init() {
-	private.RecordsOf = func(r any, lag time.Duration) private.Records { return newStoredRecords(r.(*Reservations), lag) }
-}
 
 // unsaved is what the next snapshot needs to know of the table. Reservations.mu guards it.
 type unsaved struct {
@@ -35,7 +30,7 @@ type unsaved struct {
 func (r *Reservations) segmentFor(rec *reservation) store.Segment {
 	p := &r.places[rec.place]
 	if p.stored == 0 && rec.Known() {
-		p.stored = 1 + uint8(private.Of(r.Takes).Store().SegmentOf(rec.Limit, rec.bucketKey()))
+		p.stored = 1 + uint8(r.Takes.Store().SegmentOf(rec.Limit, rec.bucketKey()))
 	}
 	return p.segment()
 }
@@ -55,7 +50,7 @@ func (r *Reservations) resave(rec *reservation) {
 	if r.unsaved.replaced != nil && rec.made() <= r.unsaved.copiedAt {
 		r.unsaved.replaced[rec.place] = r.local()
 	}
-	private.Of(r.Takes).Store().ResaveRecord(g)
+	r.Takes.Store().ResaveRecord(g)
 }
 
 // rewriteSegments makes the next snapshot drop the stored records that the table no longer has.
@@ -64,26 +59,29 @@ func (r *Reservations) rewriteSegments() {
 	defer r.mu.Unlock()
 	for g, used := range r.unsaved.used {
 		if used {
-			private.Of(r.Takes).Store().RewriteRecords(store.Segment(g))
+			r.Takes.Store().RewriteRecords(store.Segment(g))
 		}
 	}
 }
 
-// storedRecords implements private.Records.
-type storedRecords struct {
+// StoredRecords is the reservations that snapshots store with their buckets. It implements store.Records.
+type StoredRecords struct {
 	r      *Reservations
 	lag    time.Duration
 	newest [store.AllSegments]time.Duration // the store.Origin.Ran of each segment's newest value
 	past   map[Part]*storedCopy             // the records whose retention has ended; nil once the restore has
 }
 
-func newStoredRecords(r *Reservations, lag time.Duration) *storedRecords {
+// NewStoredRecords returns a view of the records for the snapshots of one run. lag is the longest
+// time from the change of a record until a store shows it to every reader, or 0 for stores that
+// show their values in the order of the writes.
+func (r *Reservations) NewStoredRecords(lag time.Duration) *StoredRecords {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if lag > 0 {
 		r.unsaved.replaced, r.unsaved.copiedAt = map[uint32]int64{}, r.Wall().Unix()
 	}
-	return &storedRecords{r: r, lag: lag, past: map[Part]*storedCopy{}}
+	return &StoredRecords{r: r, lag: lag, past: map[Part]*storedCopy{}}
 }
 
 // storedCopy is a record on its way to or from a store.
@@ -93,7 +91,7 @@ type storedCopy struct {
 	isRepeated   bool // it is saved only if its bucket is
 }
 
-func (s *storedRecords) Next(t delta.Track, family int, include func(limit, key string)) int {
+func (s *StoredRecords) Next(t delta.Track, family int, include func(limit, key string)) int {
 	r := s.r
 	r.mu.Lock()
 	if t == delta.Snapshots {
@@ -124,7 +122,7 @@ func (r *Reservations) visitPlaces(places []uint32, visit func(at uint32)) {
 	}
 }
 
-func (s *storedRecords) Copy(t delta.Track, family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
+func (s *StoredRecords) Copy(t delta.Track, family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
 	c := &recordCopies{track: t, cut: BeginCut(s.r, 0), of: map[bucketName][]storedCopy{}}
 	isWanted := func(g store.Segment) bool { return g.Family() == family && in(g) }
 	places, repeated := s.places(t, family, isDelta)
@@ -135,7 +133,7 @@ func (s *storedRecords) Copy(t delta.Track, family int, in func(store.Segment) b
 
 // places returns the places of the records that a delta needs and of those that it may repeat, or
 // all places.
-func (s *storedRecords) places(t delta.Track, family int, isDelta bool) (places, repeated []uint32) {
+func (s *StoredRecords) places(t delta.Track, family int, isDelta bool) (places, repeated []uint32) {
 	s.r.mu.Lock()
 	count := len(s.r.places)
 	if isDelta {
@@ -214,13 +212,13 @@ func (c *recordCopies) End() map[store.Segment][]*reservations.Reservation {
 	return rest
 }
 
-func (s *storedRecords) NoteValue(from store.Origin) {
+func (s *StoredRecords) NoteValue(from store.Origin) {
 	s.newest[from.Segment] = max(s.newest[from.Segment], from.Ran)
 }
 
 // Load holds back a record whose retention has ended until all stores have been read, because a
 // newer value may show that it is obsolete.
-func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, isNews bool) {
+func (s *StoredRecords) Load(rec *reservations.Reservation, from store.Origin, isNews bool) {
 	c := &storedCopy{Reservation: rec, Origin: from}
 	switch other := s.past[rec.ID]; {
 	case other != nil:
@@ -238,8 +236,8 @@ func (s *storedRecords) Load(rec *reservations.Reservation, from store.Origin, i
 	}
 }
 
-func (s *storedRecords) Replay(batch []byte, made time.Time, clock crdt.Readings) error {
-	buckets := private.Of(s.r.Takes).Store()
+func (s *StoredRecords) Replay(batch []byte, made time.Time, clock crdt.Readings) error {
+	buckets := s.r.Takes.Store()
 	return reservations.Each(batch, func(rec *reservations.Reservation) {
 		g := buckets.SegmentOf(rec.Limit, (&reservation{Reservation: *rec}).bucketKey())
 		s.Load(rec, store.Origin{Segment: g, Made: made, Ran: time.Duration(clock[crdt.Open])}, true)
@@ -247,21 +245,21 @@ func (s *storedRecords) Replay(batch []byte, made time.Time, clock crdt.Readings
 }
 
 // isForgotten reports whether a record's retention has ended, and this node does not have it.
-func (s *storedRecords) isForgotten(rec *reservations.Reservation) bool {
+func (s *StoredRecords) isForgotten(rec *reservations.Reservation) bool {
 	r := s.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.Wall().Unix() > rec.KeptUntil() && r.placeOf(rec.ID) == 0 && r.aside[rec.ID] == nil
 }
 
-func (s *storedRecords) EndRestore() {
+func (s *StoredRecords) EndRestore() {
 	for _, c := range s.past {
 		s.join(c)
 	}
 	s.past = nil
 }
 
-func (s *storedRecords) join(c *storedCopy) {
+func (s *StoredRecords) join(c *storedCopy) {
 	if !s.isObsolete(c) {
 		s.r.join(c.Reservation, s.r.Wall().Unix(), true, func(uint32) {})
 	}
@@ -274,7 +272,7 @@ func (s *storedRecords) join(c *storedCopy) {
 //
 // A record of a strict limit can wait for a leader beyond its retention. The horizon decides on it,
 // unless that was lost with the disks.
-func (s *storedRecords) isObsolete(c *storedCopy) bool {
+func (s *StoredRecords) isObsolete(c *storedCopy) bool {
 	_, isSettled := c.Used()
 	isUnpaid := isSettled && c.Target(0) != c.Net()
 	if s.r.endsByHorizon(c.Reservation) && (s.r.horizon.at.Load() != 0 || isUnpaid) {

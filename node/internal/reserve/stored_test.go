@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // savedWithRecords returns the values that a snapshot of a node's buckets has.
@@ -18,7 +17,7 @@ func savedWithRecords(t *testing.T, n *node) (values [][]byte) {
 	buckets, cut := n.Buckets(), BeginCut(n.Reservations, 1<<20)
 	defer cut.End()
 	buckets.Cut = cut
-	store.AttachRecords(private.CollectionOf(buckets), newStoredRecords(n.Reservations, 0))
+	store.AttachRecords(&buckets.Collection, n.Reservations.NewStoredRecords(0))
 	all := make([]int, limiter.Segments)
 	for i := range all {
 		all[i] = i
@@ -46,8 +45,8 @@ func TestARunningNodeRefundsAnOldStoredEstimateOnlyIfItIsNew(t *testing.T) {
 				time.Sleep(2 * time.Minute)
 				n.Reservations.Tick()
 			}
-			buckets, records := n.Buckets(), newStoredRecords(n.Reservations, 0)
-			store.AttachRecords(private.CollectionOf(buckets), records)
+			buckets, records := n.Buckets(), n.Reservations.NewStoredRecords(0)
+			store.AttachRecords(&buckets.Collection, records)
 			records.EndRestore()
 			for _, value := range values {
 				if err := buckets.Load(value, made, crdt.Readings{}); err != nil {

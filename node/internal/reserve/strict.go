@@ -156,7 +156,7 @@ func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
 // StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it
 // keeps them even if the table is full.
 func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
-	return Strict{r}.Merge(nil, batch)
+	return r.MergeLogged(nil, batch)
 }
 
 // Review applies the settlements of reservations to their buckets now, instead of at the next tick.

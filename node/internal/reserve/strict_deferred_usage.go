@@ -6,20 +6,19 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // This file lets responses and reads include usage that the leader of strict limits has yet to
-// charge. Package decision calls these methods through private.StateOf.
+// charge.
 
 // IsUnpaid reports whether an operation with an idempotency key has left a record whose usage the
 // leader has yet to charge to a strict bucket. A void record counts as one, because this node does
 // not know yet what became of the attempt that has replaced it.
-func (s state) IsUnpaid(op *limiter.Operation) bool {
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
+func (r *Reservations) IsUnpaid(op *limiter.Operation) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for i := range op.Asks {
-		if rec := s.r.recordOf(op, &op.Asks[i]); rec != nil && (rec.isUnpaid() || rec.Void) {
+		if rec := r.recordOf(op, &op.Asks[i]); rec != nil && (rec.isUnpaid() || rec.Void) {
 			return true
 		}
 	}
@@ -28,8 +27,7 @@ func (s state) IsUnpaid(op *limiter.Operation) bool {
 
 // LookWithUnpaid reads a bucket as if the leader had already charged the usage in this node's
 // records. Refunds show only once they are committed.
-func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
-	r := s.r
+func (r *Reservations) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 	payers := r.limitsOwing(l, key)
 	if payers == nil {
 		return r.Takes.LookAt(l, key)
@@ -56,15 +54,14 @@ func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 
 // KeysOnlyInRecords returns the keys for which LookWithUnpaid may find usage of l, although they
 // have no bucket in its window. A key can appear more than once.
-func (s state) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
-	r := s.r
+func (r *Reservations) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
 	isTarget := func(next *limiter.Limit) bool { return next.Name == l.Name }
 	for _, first := range r.Takes.InForce().All {
 		if slices.ContainsFunc(r.chainOf(first.Name), isTarget) && r.leadsToStrict(first.Name) {
 			keys = r.shares.appendKeys(keys, first.Name)
 		}
 	}
-	buckets := private.Of(r.Takes).Store()
+	buckets := r.Takes.Store()
 	return slices.DeleteFunc(keys, func(key string) bool {
 		b := buckets.Open(l, key, store.Find)
 		defer b.Close()

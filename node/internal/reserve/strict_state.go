@@ -8,22 +8,28 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
-func init() { private.StateOf = func(r any) private.State { return state{r.(*Reservations)} } }
-
-// state implements private.State, through which the log of strict limits reads and changes a node's
+// This file has the methods through which the log of strict limits reads and changes a node's
 // records and buckets.
-type state struct{ r *Reservations }
 
-func (s state) Apply(e private.Effects, made time.Time, spread bool) error {
-	_, err := s.r.merge(e, made, origin{isStored: true, spreads: spread, isLogged: true})
+// Effects holds the buckets and reservation records that an edit has produced, encoded in the
+// gossip format.
+type Effects struct{ Buckets, Records []byte }
+
+// IsEmpty reports whether there is nothing to merge.
+func (e Effects) IsEmpty() bool { return len(e.Buckets)+len(e.Records) == 0 }
+
+// Apply merges committed effects in one step, and returns an error unless it has stored all of
+// them. If the parameter spread is set, the node also gossips them.
+func (r *Reservations) Apply(e Effects, made time.Time, spread bool) error {
+	_, err := r.merge(e, made, origin{isStored: true, spreads: spread, isLogged: true})
 	return err
 }
 
-func (s state) Owed(most int) (parts []Part) {
-	r := s.r
+// Owed returns the IDs of the records that are waiting for the leader to apply them to a
+// bucket. The parameter most limits the length of the result.
+func (r *Reservations) Owed(most int) (parts []Part) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for rec := range r.unapplied {
@@ -42,10 +48,10 @@ func (s state) Owed(most int) (parts []Part) {
 
 // merge merges buckets and records under one lock, and returns the IDs of the records. It returns
 // an error if the records are malformed, or if a bucket could not be stored.
-func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (parts []Part, err error) {
+func (r *Reservations) merge(e Effects, made time.Time, from origin) (parts []Part, err error) {
 	buckets := store.Committed{Batch: e.Buckets, Made: made, Spread: from.spreads}
 	if len(e.Records) == 0 {
-		return nil, private.Of(r.Takes).Store().MergeCommitted(buckets)
+		return nil, r.Takes.Store().MergeCommitted(buckets)
 	}
 	var all []*reservations.Reservation
 	if err := reservations.Each(e.Records, func(in *reservations.Reservation) { all = append(all, in) }); err != nil {
@@ -54,7 +60,7 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := private.Of(r.Takes).Store().MergeCommitted(buckets); err != nil {
+	if err := r.Takes.Store().MergeCommitted(buckets); err != nil {
 		return nil, err
 	}
 	for _, in := range all {
@@ -64,19 +70,15 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 	return parts, nil
 }
 
-// Strict gives package node/internal/strict access to the records. It is for use within this module.
-type Strict struct{ R *Reservations }
-
-// Merge merges the result of Pack under one lock, and returns the IDs of the records in it. It
+// MergeLogged merges the result of PackLogged under one lock, and returns the IDs of the records in it. It
 // returns an error if anything that belongs to a strict limit could not be stored.
-func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
-	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{isLogged: true})
+func (r *Reservations) MergeLogged(buckets, records []byte) (parts []Part, err error) {
+	return r.merge(Effects{Buckets: buckets, Records: records}, r.Wall(), origin{isLogged: true})
 }
 
-// Pack encodes the buckets of the given asks and the records with the given IDs as one consistent
+// PackLogged encodes the buckets of the given asks and the records with the given IDs as one consistent
 // snapshot. It includes the rest of their spending chains, and the bucket of each record.
-func (s Strict) Pack(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
-	r := s.R
+func (r *Reservations) PackLogged(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var packer reservations.Packer

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A surplus is the amount by which credits exceed a quota's usage. After a credit with an
@@ -87,7 +86,7 @@ func (r *Reservations) checkPastSurplus(previous *limiter.Limit, name bucketName
 	if _, unexplained := r.readSurplus(previous, name); !unexplained {
 		return
 	}
-	b := private.Of(r.Takes).Store().Open(previous, name.key, store.Find)
+	b := r.Takes.Store().Open(previous, name.key, store.Find)
 	defer b.Close()
 	if b.Bucket != nil {
 		b.Discard()

@@ -133,7 +133,7 @@ func (f *Files) writeClockFile(name string, k refill.Saved, write func(string, [
 	if path == "" {
 		return nil
 	}
-	horizon := reserve.Strict{R: f.cfg.Reservations}.Horizon()
+	horizon := f.cfg.Reservations.Horizon()
 	k.Steps, k.Horizon = limit.SaveSteps(f.cfg.Limiter.InForce()), &horizon
 	known, err := json.Marshal(savedClock{k, f.shares.toSave()})
 	if err != nil {

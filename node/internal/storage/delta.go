@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/replica/delta"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/persist/snapshot"
 )
@@ -28,9 +27,9 @@ func familiesOf(kinds []replica.Kind) map[int]family {
 	families, first := map[int]family{}, 0
 	for _, kind := range kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			families[first] = family{store.Deltas(private.CollectionOf(buckets)), kind}
+			families[first] = family{store.Deltas(&buckets.Collection), kind}
 		} else if pages, ok := kind.Collection.(*rating.Pages); ok {
-			families[first] = family{private.DeltasOf(pages), kind}
+			families[first] = family{pages.Deltas(), kind}
 		}
 		first += kind.Segments
 	}

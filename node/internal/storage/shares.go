@@ -7,7 +7,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // A node's share of a quota never shrinks within a window, and a minority cannot get it again. So
@@ -83,7 +82,7 @@ func (f *Files) ResumeShares(isComplete bool) {
 	}
 	s.resumed, s.hadCopy = time.Now(), isComplete
 	if isComplete && s.saved.At != 0 {
-		private.Of(f.cfg.Limiter).ResumeShares(s.saved.Windows)
+		f.cfg.Limiter.ResumeShares(s.saved.Windows)
 		return
 	}
 	s.saved, s.away = savedShares{}, 0
@@ -96,7 +95,7 @@ func (f *Files) noteShares() (changed bool) {
 	s := &f.shares
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	data := private.Of(f.cfg.Limiter).StartGate().Data()
+	data := f.cfg.Limiter.StartGate().Data()
 	if s.resumed.IsZero() || data.IsLoading || data.Missing != "" && !s.hadCopy {
 		return false
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
@@ -20,7 +19,7 @@ type state struct {
 	*replica.Segments
 	service  *Service
 	families map[int]family // by their first segment
-	records  private.Records
+	records  *reserve.StoredRecords
 	usage    *usageWriter
 
 	specs       []snapshot.SegmentSpec              // those of Segments, and then the retired ones
@@ -37,10 +36,10 @@ func newState(s *Service) *state {
 	if primary := s.stores.Primary; primary != nil && primary.Lag() > 0 {
 		lag = s.cfg.Settings.Persist.SnapshotEvery + takeoverDelay + primary.Lag()
 	}
-	records := private.RecordsOf(s.cfg.Reservations, lag)
+	records := s.cfg.Reservations.NewStoredRecords(lag)
 	for _, kind := range s.cfg.Data.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			store.AttachRecords(private.CollectionOf(buckets), records)
+			store.AttachRecords(&buckets.Collection, records)
 			buckets.Cut = recordsLock{s.cfg.Reservations, s.cfg.Data.Unpacking}
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/replica/delta"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/persist"
 )
 
@@ -114,7 +113,7 @@ func (w *usageWriter) write(ctx context.Context) (isServing bool) {
 }
 
 func (w *usageWriter) mayHaveServed() bool {
-	gate := private.Of(w.service.cfg.Limiter).StartGate()
+	gate := w.service.cfg.Limiter.StartGate()
 	return !gate.IsLoading() || gate.WasUsed()
 }
 

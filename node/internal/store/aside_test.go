@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 func (n *node) define(t testing.TB, name string, w crdt.Window) {
@@ -137,7 +136,7 @@ func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
 	batch, _ := peer.Buckets().Pack(nil, ids, 1<<16)
 	learn(t, n.Buckets(), batch)
 	saved := store.Contents{Unused: map[string]bool{}}
-	inspect := func(_ int, batch []byte) error { return private.CollectionOf(n.Buckets()).Inspect(batch, &saved) }
+	inspect := func(_ int, batch []byte) error { return n.Buckets().Inspect(batch, &saved) }
 	for segment := range limit.Segments {
 		_ = n.Buckets().Save(t.Context(), []int{segment}, 1<<16, inspect)
 	}

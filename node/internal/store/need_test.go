@@ -5,7 +5,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 func TestRestoreNeedIsWhatNewQuotaBucketsTake(t *testing.T) {
@@ -17,7 +16,7 @@ func TestRestoreNeedIsWhatNewQuotaBucketsTake(t *testing.T) {
 	} {
 		n := quotaNode(t, crdt.Lifetime)
 		need := func() int64 {
-			return store.RestoreNeed(private.CollectionOf(n.Buckets()), batch, n.Now(), crdt.Readings{}).Data
+			return store.RestoreNeed(&n.Buckets().Collection, batch, n.Now(), crdt.Readings{}).Data
 		}
 		estimate := need()
 		if err := n.Buckets().Restore(batch, n.Now(), crdt.Readings{}); err != nil {

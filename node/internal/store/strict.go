@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/clock/steady"
 )
 
 // isStrict reports whether the leader of strict limits needs a bucket. That includes the buckets of
@@ -57,7 +56,7 @@ func (s *Store) followMark(l *Limit, mark crdt.Instant) {
 
 // isEstimate reports whether l's clock is only this node's estimate. A saved bucket must not have
 // its readings, which other nodes would follow.
-func (s *Store) isEstimate(l *Limit) bool { return l.Strict && !steady.Of(s.cfg.Refill).IsRunning() }
+func (s *Store) isEstimate(l *Limit) bool { return l.Strict && !s.cfg.Refill.SteadyClock().IsRunning() }
 
 // refillTo returns the clock value up to which two copies are refilled before a merge. The
 // parameter mine is the local copy or nil, and mark is the Mark of the other. For an ordinary

@@ -8,7 +8,6 @@ import (
 
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // machine is the state machine of the log. It implements group.Machine.
@@ -76,9 +75,9 @@ func (s *Service) merge(e *entry) error {
 		var err error
 		switch w.Kind {
 		case account.BucketsKind:
-			err = s.state.Apply(private.Effects{Buckets: w.Data}, made, spread)
+			err = s.state.Apply(reserve.Effects{Buckets: w.Data}, made, spread)
 		case account.ReservationsKind:
-			err = s.state.Apply(private.Effects{Records: w.Data}, made, spread)
+			err = s.state.Apply(reserve.Effects{Records: w.Data}, made, spread)
 		default:
 			err = s.MergeAccounts(w)
 		}

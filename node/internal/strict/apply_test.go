@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 func TestABatchIsRefusedOnlyByALaterTermOfItsLog(t *testing.T) {
@@ -40,10 +39,10 @@ func TestABatchIsRefusedOnlyByALaterTermOfItsLog(t *testing.T) {
 
 // No operation makes the leader panic, or propose effects that cannot be applied.
 func FuzzOperations(f *testing.F) {
-	for kind := range uint64(private.OpRenew) + 1 {
+	for kind := range uint64(limiter.OpRenew) + 1 {
 		w := codec.Writer{}.Uint(kind).String("").Uint(uint64(time.Minute), 1).String("ten").String("k").Uint(3, 0, 0)
-		f.Add([]byte(appendEffects(w, private.Effects{})))
-		f.Add([]byte(appendEffects(w, private.Effects{}).String("twelve bytes")))
+		f.Add([]byte(appendEffects(w, reserve.Effects{})))
+		f.Add([]byte(appendEffects(w, reserve.Effects{}).String("twelve bytes")))
 	}
 	f.Fuzz(func(t *testing.T, operation []byte) {
 		clock, view := refill.New(refill.Config{Lease: time.Second}), func() *gossip.View { return new(gossip.View) }
@@ -54,7 +53,7 @@ func FuzzOperations(f *testing.F) {
 			t.Fatal(err)
 		}
 		r := reserve.New(reserve.Config{Node: "a", Writer: 2, Takes: l, Refill: clock, View: view, Settled: l.CaughtUp, Wall: time.Now})
-		s, state := &Service{Data: Data{Limiter: l, Reservations: r}}, private.StateOf(r)
+		s, state := &Service{Data: Data{Limiter: l, Reservations: r}}, r
 		operations, _ := s.decodeOperations(&batch{operations: [][]byte{operation}})
 		s.mergeShared(operations)
 		effects, _ := state.NewDraft().Edit(1, func(r any) { execute(r.(*reserve.Reservations), operations) })

@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // decodeOperations returns the operations of a batch. An operation that is malformed or names an
@@ -20,7 +19,7 @@ func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 		op, err := decodeOperation(encoded)
 		switch {
 		case err != nil:
-		case op.Kind == private.OpRenew || resolve(set, op):
+		case op.Kind == limiter.OpRenew || resolve(set, op):
 			operations[i] = op
 		case b.edition > set.Set.Edition.Number:
 			return nil, false
@@ -92,7 +91,7 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 		op.Allowed = r.Takes.DrawHere(op.Asks)
 	case kind == limiter.OpReserve:
 		reserved, _, err = r.ReserveHere(op.Group, op.Asks, op.TTL)
-	case kind == private.OpRenew:
+	case kind == limiter.OpRenew:
 		reserved, err = r.Renew(op.ID, op.TTL, op.usageOf)
 	case kind == limiter.OpCredit, kind == limiter.OpReset:
 		r.Takes.GiveBackHere(op.Kind, op.Asks)

@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/clock/steady"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const (
@@ -34,7 +33,7 @@ type leader struct {
 type tenure struct {
 	term     group.Term
 	hasEnded bool               // the log has rejected an entry, so no later entry may be proposed in this term
-	draft    private.Draft      // the working copy
+	draft    *reserve.Draft     // the working copy
 	edition  crdt.Edition       // version of the limits when draft was created
 	proposed uint64             // number of the last proposed entry
 	released uint64             // the edits up to this number have been released from draft
@@ -100,7 +99,7 @@ func (l *leader) follow(route group.Route) bool {
 	}
 	l.tenure = tenure{term: route.Term, origins: map[uint64]*origin{}}
 	l.Refill.StartSteady(l.Limiter.Now())
-	steady.Of(l.Refill).Lead()
+	l.Refill.SteadyClock().Lead()
 	l.payOwed() // so that the first decision counts the usage that was recorded without a leader
 	return true
 }
@@ -227,10 +226,10 @@ func (l *leader) payOwed() {
 
 // edit advances the refill clock, and calls the function change on the leader's working copy. It
 // returns the buckets and reservation records for the log entry, and whether a record has changed.
-func (l *leader) edit(change func(*reserve.Reservations)) (e private.Effects, changed bool) {
+func (l *leader) edit(change func(*reserve.Reservations)) (e reserve.Effects, changed bool) {
 	l.Refill.SteadyNow()
 	l.number++
-	return l.draft.Edit(l.number, func(r any) { change(r.(*reserve.Reservations)) })
+	return l.draft.Edit(l.number, change)
 }
 
 // propose completes the entry of the last edit, and appends it to the log.

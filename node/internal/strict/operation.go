@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/codec"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Operations and their results are encoded as follows.
@@ -21,7 +20,7 @@ import (
 type operation struct {
 	limiter.Operation
 	names  []askName       // the limit of each ask, until resolve has looked it up
-	shared private.Effects // state that the sender has attached; see mergeShared
+	shared reserve.Effects // state that the sender has attached; see mergeShared
 	parts  []reserve.Part  // IDs of the records in shared, set by mergeShared
 }
 
@@ -41,11 +40,11 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 		}
 		w = w.String(a.Limit.Name).String(a.Key).Uint(uint64(a.Cost), capacity).Flags(&a.Exempt, &a.TooLarge, &a.Report)
 	}
-	var shared private.Effects
+	var shared reserve.Effects
 	switch op.Kind {
 	case limiter.OpShare:
 		shared.Buckets, shared.Records = s.records().Pack(op.Asks, op.Reservations)
-	case private.OpRenew:
+	case limiter.OpRenew:
 		shared.Buckets, shared.Records = s.records().Pack(nil, op.Reservations)
 		return appendEffects(w, shared).String(op.ID)
 	default:
@@ -69,14 +68,14 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 const takeTimes = 1
 
 // encodeShare returns an operation that only merges buckets and records.
-func encodeShare(e private.Effects) []byte {
+func encodeShare(e reserve.Effects) []byte {
 	return appendEffects(codec.Writer{}.Uint(uint64(limiter.OpShare)).String("").Uint(0, 0), e)
 }
 
 func decodeOperation(b []byte) (*operation, error) {
 	r := codec.NewReader(b)
 	op := new(operation)
-	op.Kind = limiter.OpKind(r.UpTo(private.OpRenew))
+	op.Kind = limiter.OpKind(r.UpTo(limiter.OpRenew))
 	op.Group = string(r.Bytes())
 	op.TTL = time.Duration(r.UpTo(uint64(reserve.MaxTTL)))
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
@@ -94,7 +93,7 @@ func decodeOperation(b []byte) (*operation, error) {
 	op.shared = readEffects(r)
 	rest := r.Rest()
 	switch {
-	case op.Kind == private.OpRenew:
+	case op.Kind == limiter.OpRenew:
 		op.ID = string(r.Bytes())
 	case op.Kind == limiter.OpShare || len(op.Asks) == 0:
 	case len(rest) > 0 && int(rest[0]) == len(op.Key):

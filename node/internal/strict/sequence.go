@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // The leader executes the operations of a batch in order, but batches can overtake each other. So a
@@ -67,7 +66,7 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 		// Send this node's copies of the ordinary buckets first. Gossip may not have delivered what
 		// this node has just taken from them, perhaps earlier in the same sequence.
 		if ordinary := slices.DeleteFunc(asksOf(ops), isStrict); len(ordinary) > 0 {
-			share := encodeShare(private.Effects{Buckets: s.Limiter.PackAsks(ordinary)})
+			share := encodeShare(reserve.Effects{Buckets: s.Limiter.PackAsks(ordinary)})
 			r.operations = append([][]byte{share}, encoded...)
 			r.weight += len(share)
 		}

@@ -28,7 +28,6 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Deadline is how long a request waits for a decision before it is denied.
@@ -46,7 +45,7 @@ type Service struct {
 	*group.Group
 	Config
 	Data
-	state   private.State
+	state   *reserve.Reservations
 	metrics metrics
 	denials denials
 	applied applied
@@ -79,7 +78,7 @@ func New(cfg Config) *Service {
 // first request. It is not part of New, because the limiter cannot be created without the service.
 func (s *Service) Attach(d Data) {
 	s.Data = d
-	s.state = private.StateOf(d.Reservations)
+	s.state = d.Reservations
 	s.Group.Attach(d)
 }
 
@@ -142,7 +141,7 @@ func (s *Service) way() group.Way {
 	return route.Way
 }
 
-func (s *Service) records() reserve.Strict { return reserve.Strict{R: s.Reservations} }
+func (s *Service) records() reserve.Strict { return s.Reservations }
 
 // member returns the gossip member with a writer ID. A node has a new writer ID after each start.
 func (s *Service) member(writer uint64) (gossip.Member, bool) {

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const (
@@ -127,7 +126,7 @@ func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time)
 	r := &request{
 		operations:   [][]byte{encoded},
 		weight:       weightOf(op, encoded),
-		isIdempotent: hasKey(op) || op.Kind == limiter.OpShare || op.Kind == private.OpRenew,
+		isIdempotent: hasKey(op) || op.Kind == limiter.OpShare || op.Kind == limiter.OpRenew,
 		isDeferrable: op.Kind == limiter.OpShare || op.Kind == limiter.OpCharge,
 	}
 	if results := s.enqueue(r, deadlineOf(op, began)); results != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Every message is a sequence of varints and byte strings (package codec):
@@ -82,7 +81,7 @@ const (
 type verdict struct {
 	outcome outcome
 	results [][]byte
-	effects private.Effects
+	effects reserve.Effects
 	number  uint64 // entry.number of the batch's entry
 }
 
@@ -110,7 +109,7 @@ type entry struct {
 	horizon int64        // see node/internal/reserve/horizon.go
 	batch   batchID      // zero for an entry of leader.payOwed
 	results [][]byte
-	effects private.Effects
+	effects reserve.Effects
 	writes  []durable.Batch
 }
 
@@ -138,12 +137,12 @@ func decodeEntry(encoded []byte) (e entry, err error) {
 	return e, r.Err()
 }
 
-func appendEffects(w codec.Writer, e private.Effects) codec.Writer {
+func appendEffects(w codec.Writer, e reserve.Effects) codec.Writer {
 	return w.Bytes(e.Buckets).Bytes(e.Records)
 }
 
-func readEffects(r *codec.Reader) private.Effects {
-	return private.Effects{Buckets: r.Bytes(), Records: r.Bytes()}
+func readEffects(r *codec.Reader) reserve.Effects {
+	return reserve.Effects{Buckets: r.Bytes(), Records: r.Bytes()}
 }
 
 func appendWrites(w codec.Writer, writes []durable.Batch) codec.Writer {

@@ -12,11 +12,10 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/internal/strict/group"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 var (
-	someEffects = private.Effects{Buckets: []byte("b"), Records: []byte("rs")}
+	someEffects = reserve.Effects{Buckets: []byte("b"), Records: []byte("rs")}
 	someWrites  = []durable.Batch{{Kind: 4, Data: []byte("w")}}
 	aBatch      = batch{batchID: batchID{301, 5}, floor: 4, term: group.Term{Log: 9, Number: 7}, edition: 8, operations: [][]byte{{1}, {}},
 		writes: someWrites, after: 6}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
 // looksPerTick is roughly how many queues one tick checks for tokens that arrive earlier than
@@ -233,7 +232,7 @@ func (s *Service) executed(j *job, p *prepared, err error) {
 	if err == nil {
 		m.Outcome = decision.OutcomeOf(&p.res)
 	} else if refusal, ok := errors.AsType[*api.Refusal](err); ok {
-		m.Refusal = errcode.With(cmp.Or(refusal.Code, api.CodeOther), refusal)
+		m.Refusal = api.WithCode(cmp.Or(refusal.Code, api.CodeOther), refusal)
 	} else {
 		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeOther, Detail: err.Error()}
 	}

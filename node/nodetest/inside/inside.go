@@ -12,7 +12,6 @@ import (
 	"github.com/openclaw/edge/node/internal/frontend/httpapi"
 	"github.com/openclaw/edge/node/internal/frontend/lane"
 	"github.com/openclaw/edge/node/internal/frontend/page"
-	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // SavedClock is the refill clock in a data directory's file "clock".
@@ -30,6 +29,3 @@ func ListenFast(l net.Listener, h http.Handler) net.Listener {
 		Timeout: time.Minute, Idle: time.Minute, Log: slog.Default(),
 	})
 }
-
-// Horizon returns the Unix time before which a node may forget the records of strict limits.
-func Horizon(r *reserve.Reservations) int64 { return reserve.Strict{R: r}.Horizon() }

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/limiter/denials"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 var reasonNoStatus = lacks("the response's status", "status")
@@ -78,7 +77,7 @@ func (p *player) countBans(g *group, e *accesslog.Entry) {
 			t.unknown[reason]++
 		}
 		last = t
-		isBanned := counts && private.Of(g.limiter).Count(a.Limit, a.Key, denials.Cause{}) && isDenied(g.limiter, a)
+		isBanned := counts && g.limiter.Count(a.Limit, a.Key, denials.Cause{}) && isDenied(g.limiter, a)
 		if t.isCompanion {
 			continue
 		}
@@ -104,6 +103,6 @@ func (p *player) countTwin(i, status int) {
 		other.Allowed = other.Allowed || other.Limit.CountWhen != nil || a.Limit.CountWhen.DeniedBy == nil
 	}
 	if counts, _ := decision.Counts(&p.request, p.unbanned, i, status); counts {
-		private.Of(p.twins).Count(p.twins.Find(a.Limit.Name), a.Key, denials.Cause{})
+		p.twins.Count(p.twins.Find(a.Limit.Name), a.Key, denials.Cause{})
 	}
 }

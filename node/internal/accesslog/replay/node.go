@@ -10,7 +10,6 @@ import (
 	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const (
@@ -51,7 +50,7 @@ func (n *node) addLimiter(limits []crdt.Definition) (*limiter.Limiter, error) {
 	if err != nil {
 		return nil, err
 	}
-	private.Of(l).SetProxies(n.proxies)
+	l.SetProxies(n.proxies)
 	l.Tick(true)
 	l.Begin()
 	n.limiters = append(n.limiters, l)
@@ -79,7 +78,7 @@ func (n *node) sweep(keys int) {
 		return
 	}
 	for _, l := range n.limiters {
-		private.Of(l).Store().Sweep(n.shard, false)
+		l.Store().Sweep(n.shard, false)
 	}
 	n.shard, n.requests = (n.shard+1)%store.Shards, 0
 }

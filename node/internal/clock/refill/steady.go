@@ -14,9 +14,8 @@ import (
 // running without overflowing.
 const maxSteady = maxReading / 2
 
-func init() {
-	steady.Of = func(r any) *steady.Clock { return r.(*Clock).steady }
-}
+// SteadyClock returns the clock that moves Steady.
+func (r *Clock) SteadyClock() *steady.Clock { return r.steady }
 
 // pastReading is the reading of a clock at a past time. The zero value means that there is none.
 type pastReading struct {

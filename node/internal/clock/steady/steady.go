@@ -15,10 +15,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Of returns the Clock of a *refill.Clock. Package refill sets it, and so need not export a method
-// that users could call.
-var Of func(refillClock any) *Clock
-
 // Config connects a Clock to the takes that read it.
 type Config struct {
 	Shown  *atomic.Int64 // gets each new reading, unless Paused is set

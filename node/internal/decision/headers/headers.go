@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Options selects the optional fields.
@@ -133,7 +132,7 @@ func encode(res *decision.Result, opts Options) *list {
 func (l *list) addLegacy(res *decision.Result, tightest *limiter.Ask, opts Options) {
 	for _, f := range api.LegacyFields(res.Terms(tightest).Capacity.Whole(), tightest.Level.Whole(), tightest.FullAfter()) {
 		if opts.UnixReset && f[0] == api.HeaderLegacyReset {
-			l.end(f[0], strconv.AppendInt(l.text, resetTime(tightest, private.Of(opts.Limiter).TimeOfDay()), 10))
+			l.end(f[0], strconv.AppendInt(l.text, resetTime(tightest, opts.Limiter.Now()), 10))
 		} else {
 			l.add(f[0], f[1])
 		}

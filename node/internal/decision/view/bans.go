@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // Bans lists the keys that are banned or locked out, according to this node's buckets. It holds at
@@ -25,7 +24,7 @@ func Bans(n *limiter.Limiter, q denials.Query) api.Bans {
 		all.Bans = all.Bans[:min(len(all.Bans), q.Rows)]
 	}
 	matches := denials.KeyFilter(q.Key)
-	private.Of(n).EachBan(limits, func(l *limiter.Limit, ban api.Ban) {
+	n.EachBan(limits, func(l *limiter.Limit, ban api.Ban) {
 		if !matches(l, ban.Key) {
 			return
 		}

@@ -69,8 +69,8 @@ type Config struct {
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
 	UnixReset     bool   // X-RateLimit-Reset is a Unix time
 	Logger        *slog.Logger
-	Audit         *audit.Log // for negative hits over gRPC; nil: there is no audit log
-	Tokens        any        // for use within this module; nil: limits that use claims are unsupported
+	Audit         *audit.Log    // for negative hits over gRPC; nil: there is no audit log
+	Tokens        *jwt.Verifier // nil: limits that use claims are unsupported
 }
 
 // maxDescriptors bounds one request. Envoy sends as many as its route has actions for.
@@ -157,8 +157,7 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 		p.deadline = deadline
 		if slices.ContainsFunc(p.limits, usesClaims) {
 			if tokens == nil {
-				verifier, _ := e.Tokens.(*jwt.Verifier)
-				tokens = &tokenState{verifier: verifier}
+				tokens = &tokenState{verifier: e.Tokens}
 			}
 			p.tokens = tokens
 		}

@@ -14,18 +14,22 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/caller/jwt"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/lifecycle/startup"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/limiter/denials"
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/reserve"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/node/internal/waiting"
 )
 
@@ -37,7 +41,6 @@ type API struct {
 	decisions decision.Service
 	start     *startup.Gate
 	accounts  *account.Service
-	waits     *waiting.Service
 	requests  *prometheus.CounterVec
 	took      *prometheus.HistogramVec
 	routes    []*route // takes first
@@ -65,11 +68,10 @@ type Config struct {
 	Reservations   *reserve.Reservations
 	Customers      *plan.Customers
 	Accounts       *account.Service // nil: writes to customers stay in memory
-	Waits          any              // for use within this module; nil: there are no queues
-	Denials        any              // for use within this module; nil: there is no denial log
-	Status         any              // for use within this module; nil: there is no GET /v1/status
-	Tokens         any              // for use within this module; nil: limits that use claims are unsupported
-	Uploads        any              // for use within this module; nil: backups go to Restore
+	Waits          *waiting.Service // nil: there are no queues
+	Denials        *denials.Service // nil: there is no denial log
+	Status         *status.Service  // nil: there is no GET /v1/status
+	Tokens         *jwt.Verifier    // nil: limits that use claims are unsupported
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too
@@ -87,7 +89,8 @@ type Config struct {
 	PauseRefill func(bool)
 	Snapshot    func(context.Context) error
 	Backup      func(context.Context, io.Writer, lifecycle.Gap) error
-	Restore     func(ctx context.Context, file []byte) (api.Restored, error)
+	ReadBackup  func(io.Reader) (Restore, error) // verifies a backup, and checks that it fits; nothing changes until its result is called
+	Room        func() memory.Room               // the memory that is left for an upload
 	Reload      func(force bool) (api.Reloaded, error)
 
 	// Gap catches up with the cluster, and returns what an export would still lack. isStrict says
@@ -125,7 +128,6 @@ func New(cfg Config) *API {
 		}),
 	}
 	cfg.Metrics.MustRegister(s.requests, s.took, s.untrusted)
-	s.waits, _ = cfg.Waits.(*waiting.Service) // a typed field would make its methods public
 	s.start = decision.GateOf(cfg.Limiter)
 	s.buildRoutes()
 	return s

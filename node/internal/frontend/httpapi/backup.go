@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -12,9 +11,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable/backup"
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // backup handles GET /-/backup.
@@ -62,18 +59,18 @@ var errNotEmpty = &api.Refusal{Status: http.StatusConflict, Code: api.CodeNotApp
 // hasData reports whether the node holds a customer, a top-up or a bucket that was used.
 func (s *API) hasData() bool {
 	records := s.Customers.Len()
-	return records.Customers+records.Grants > 0 || private.Of(s.Limiter).HasUsage()
+	return records.Customers+records.Grants > 0 || s.Limiter.HasUsage()
 }
 
 func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
-	var restore private.Restore
+	var restore Restore
 	sum := xxhash.New()
 	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
 		mustBeRepeat := !merge && s.hasData()
 		if mustBeRepeat && s.failedRestore.Load() == 0 {
 			return errNotEmpty
 		}
-		restore, err = s.uploads().ReadBackup(io.TeeReader(body, sum))
+		restore, err = s.ReadBackup(io.TeeReader(body, sum))
 		if err == nil && mustBeRepeat && sum.Sum64() != s.failedRestore.Load() {
 			return errNotEmpty
 		}
@@ -81,7 +78,7 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 			return &api.Refusal{Status: http.StatusInsufficientStorage, Code: api.CodeNotApplied, Detail: err.Error() + "; nothing was changed"}
 		}
 		if err != nil {
-			return errcode.With(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
+			return api.WithCode(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 		}
 		return nil
 	})
@@ -100,14 +97,5 @@ func (s *API) restoreFile(t *transfer, merge bool) (int, error) {
 	return reply(t.w, done)
 }
 
-// uploads returns Config.Uploads, or a substitute for an API outside a node.
-func (s *API) uploads() private.Uploads {
-	if uploads, ok := s.Uploads.(private.Uploads); ok {
-		return uploads
-	}
-	return private.Uploads{Room: new(memory.Budget).Room, ReadBackup: func(in io.Reader) (private.Restore, error) {
-		var file bytes.Buffer
-		_, err := backup.Read(io.TeeReader(in, &file), func(backup.Header, backup.Batch) {})
-		return func(ctx context.Context) (api.Restored, error) { return s.Restore(ctx, file.Bytes()) }, err
-	}}
-}
+// Restore merges a backup that has been read.
+type Restore func(context.Context) (api.Restored, error)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 )
 
 // Import, backup and restore move more data than the server's timeouts and maxBody allow, so they
@@ -101,7 +100,7 @@ func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	case errors.As(body.err, new(*http.MaxBytesError)):
 		return tooLarge
 	case body.err != nil:
-		return errcode.With(api.CodeNotApplied, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err))
+		return api.WithCode(api.CodeNotApplied, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err))
 	case err != nil:
 		// Many clients read the response only after they have sent everything, and would report a
 		// broken connection instead of the reason.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision/view"
-	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/frontend/page"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/limiter/hotkeys"
@@ -20,11 +19,10 @@ func (s *API) cluster(w http.ResponseWriter, _ *http.Request, _ string) (int, er
 
 // clusterStatus is GET /v1/status.
 func (s *API) clusterStatus(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
-	service, ok := s.Status.(*status.Service)
-	if !ok {
+	if s.Status == nil {
 		return 0, errNoRoute
 	}
-	return reply(w, service.Report())
+	return reply(w, s.Status.Report())
 }
 
 // stats is GET /v1/stats. Calls at the same time share the answer, as it walks the table.

@@ -12,15 +12,14 @@ import (
 
 // listDenials handles GET /v1/denials?limit=daily&key=ann&n=100.
 func (s *API) listDenials(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	log, ok := s.Denials.(*denials.Service)
-	if !ok {
+	if s.Denials == nil {
 		return 0, errNoRoute
 	}
 	q, err := readRowQuery(r)
 	if err != nil {
 		return 0, err
 	}
-	all := log.Cluster(r.Context(), q)
+	all := s.Denials.Cluster(r.Context(), q)
 	if q.Limit != "" && len(all.Denials) == 0 && s.Limiter.Named(q.Limit) == nil { // a removed limit may still have rows
 		return 0, unknownLimit(q.Limit)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/caller"
-	"github.com/openclaw/edge/node/internal/caller/jwt"
 	"github.com/openclaw/edge/node/internal/decision/inbound"
 	"github.com/openclaw/edge/node/internal/request/forwarded"
 )
@@ -14,8 +13,7 @@ import (
 var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
 func (s *API) trust() inbound.Trust {
-	tokens, _ := s.Tokens.(*jwt.Verifier)
-	return inbound.Trust{Proxies: s.trusted, Tokens: tokens}
+	return inbound.Trust{Proxies: s.trusted, Tokens: s.Tokens}
 }
 
 // describe reads the header api.HeaderRequest, in which a middleware describes the HTTP request

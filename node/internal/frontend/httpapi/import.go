@@ -35,7 +35,7 @@ func (s *API) importPlans(w http.ResponseWriter, r *http.Request, rest string) (
 
 func (s *API) importFile(t *transfer, replace bool) (int, error) {
 	set := s.Limiter.InForce()
-	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now(), Memory: memory.NewEstimate(s.uploads().Room)}
+	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now(), Memory: memory.NewEstimate(s.Room)}
 	for _, l := range set.All {
 		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
 		for i, part := range key.Parts(l.KeySpec) {

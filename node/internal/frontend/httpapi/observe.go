@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/internal/limit/match"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/request/observed"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const observeHelp = `expected ?status=404, or the body {"responses":[{"status":404,"request":"peer=203.0.113.7&path=%2Flogin"}]}`
@@ -137,7 +136,7 @@ func (s *API) observers(req *decision.Request) []observed.Limit {
 		if l.Rule.ReadsClaims() {
 			o.Conditions = slices.Concat(o.Conditions, s.trust().Tokens.Needs())
 		}
-		if private.Of(s.Limiter).Denials().Logs() { // the line about a ban names its request
+		if s.Limiter.Denials().Logs() { // the line about a ban names its request
 			o.Logged = []string{api.AttrMethod, api.AttrPath}
 		}
 		if !key.HasClaim(l.KeySpec) && !l.Rule.ReadsClaims() { // claims need the value of the token's header

@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
 )
 
@@ -99,7 +98,7 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 // readReplace parses the parameter that sets account.Change.Replace.
 func readReplace(value string, given bool) (bool, error) {
 	if given && value != "true" && value != "false" {
-		return false, errcode.With(api.CodeNotApplied, api.Refuse("replace must be true or false; nothing was changed"))
+		return false, api.WithCode(api.CodeNotApplied, api.Refuse("replace must be true or false; nothing was changed"))
 	}
 	return value == "true", nil
 }
@@ -176,7 +175,7 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 // effect.
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	reject := func(name string) error {
-		return errcode.With(api.CodeNotApplied, api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(name)))
+		return api.WithCode(api.CodeNotApplied, api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(name)))
 	}
 	p, err := readParams(w, r)
 	if len(p) > 0 {

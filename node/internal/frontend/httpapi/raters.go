@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
 	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/request/key"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 const (
@@ -37,7 +36,7 @@ func (s *API) listVotes(w http.ResponseWriter, r *http.Request, rest string) (in
 		Covers string `json:"covers"`
 	}{Votes: []vote{}, Covers: votesCovered}
 	t := newTransfer(w, r)
-	for subject, value := range private.RatingsOf(s.Ratings).VotesOf(rater, after) {
+	for subject, value := range s.Ratings.VotesOf(rater, after) {
 		if len(body.Votes) == maxListedVotes {
 			body.Next = body.Votes[maxListedVotes-1].Subject
 			break
@@ -54,7 +53,7 @@ func (s *API) withdrawVotes(w http.ResponseWriter, r *http.Request, rest string)
 		return 0, err
 	}
 	t := newTransfer(w, r)
-	withdrawn := private.RatingsOf(s.Ratings).Withdraw(rater)
+	withdrawn := s.Ratings.Withdraw(rater)
 	s.record(r, audit.Event{Action: audit.WithdrawVotes, Amount: new(int64(withdrawn)), Details: []any{"rater", hashedRater(rater)}})
 	var warnings []string
 	if withdrawn > 0 {

@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/openclaw/edge/node/internal/diagnostics/audit"
+	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
 	"github.com/openclaw/edge/node/internal/support/memory"
-	"github.com/openclaw/edge/node/internal/support/private"
 )
 
 // ratingsImported is the response to an import. Each row is changed, unchanged or superseded.
@@ -30,7 +30,7 @@ func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string)
 	if err := onlyQuery(r, "dry_run", "add", "accept_raters", "last_wins"); err != nil {
 		return 0, err
 	}
-	var options private.ImportOptions
+	var options rating.ImportOptions
 	for name, option := range map[string]*bool{
 		"dry_run":       &options.DryRun,
 		"add":           &options.Add,
@@ -46,10 +46,10 @@ func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string)
 	return s.bulk(func(t *transfer) (int, error) { return s.importRatingsFile(t, options) })(w, r, rest)
 }
 
-func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int, error) {
+func (s *API) importRatingsFile(t *transfer, options rating.ImportOptions) (int, error) {
 	var file *ratingcsv.File
 	options.Memory = memory.NewEstimate(func() memory.Room {
-		room := s.uploads().Room()
+		room := s.Room()
 		room.Data = room.Admitted // ratings never expire, so they must not take the room of new keys for good
 		return room
 	})
@@ -62,7 +62,7 @@ func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int
 	if err != nil {
 		return 0, err
 	}
-	done, err := private.RatingsOf(s.Ratings).Import(file, options)
+	done, err := s.Ratings.Import(file, options)
 	if err != nil {
 		return 0, rejectImport(err)
 	}
@@ -90,7 +90,7 @@ func (s *API) importRatingsFile(t *transfer, options private.ImportOptions) (int
 // HTTP/1.0 could not notice a truncated file otherwise.
 func (s *API) exportRatings(t *transfer) (int, error) {
 	var file bytes.Buffer
-	if err := ratingcsv.Write(&file, private.RatingsOf(s.Ratings).Totals()); err != nil {
+	if err := ratingcsv.Write(&file, s.Ratings.Totals()); err != nil {
 		return 0, err
 	}
 	s.recordExport(t.r, "", "data", "ratings")

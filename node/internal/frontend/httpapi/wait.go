@@ -36,7 +36,7 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 			o.Source, _, _ = net.SplitHostPort(r.RemoteAddr)
 			o.Hold = func() (func(), bool) { return listen.Hold(r.Context()) }
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(max(0, o.Wait) + answerTimeout)) // not every server supports write deadlines
-			state, err = s.waits.Wait(r.Context(), req, o, res)
+			state, err = s.Waits.Wait(r.Context(), req, o, res)
 			if err != nil && r.Context().Err() != nil {
 				return errCallerGone
 			}
@@ -93,7 +93,7 @@ func (s *API) pause(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err != nil {
 		return 0, err
 	}
-	left, err := s.waits.Pause(req, o)
+	left, err := s.Waits.Pause(req, o)
 	if err != nil {
 		return 0, err
 	}
@@ -114,7 +114,7 @@ func (s *API) report(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	lowered, err := s.waits.Report(req, o.Limit, remaining)
+	lowered, err := s.Waits.Report(req, o.Limit, remaining)
 	if err != nil {
 		return 0, err
 	}
@@ -133,7 +133,7 @@ func (s *API) queueRequest(w http.ResponseWriter, r *http.Request, rest string) 
 
 // waitOptions reads the headers of a wait, a pause or a report. Package waiting checks their values.
 func (s *API) waitOptions(r *http.Request) (o waiting.Options, err error) {
-	if s.waits == nil {
+	if s.Waits == nil {
 		return o, errNoRoute
 	}
 	for _, name := range []string{api.HeaderRequest, api.HeaderAmounts} {

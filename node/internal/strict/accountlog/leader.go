@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
-	"github.com/openclaw/edge/node/internal/request/errcode"
 	"github.com/openclaw/edge/node/internal/strict"
 )
 
@@ -43,7 +42,7 @@ func (l *Log) execute(req *request) response {
 	case err == nil:
 		return response{outcome: committed, Committed: out}
 	case isRefusal:
-		return response{outcome: rejected, refusal: *errcode.With(cmp.Or(refusal.Code, api.CodeOther), refusal)}
+		return response{outcome: rejected, refusal: *api.WithCode(cmp.Or(refusal.Code, api.CodeOther), refusal)}
 	case errors.Is(err, account.ErrInDoubt):
 		return response{outcome: inDoubt}
 	}

@@ -161,7 +161,7 @@ func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 
 func (g *Group) messageFor(p *peer, watched bool) []byte {
 	m := message{from: g.cfg.Writer, serial: g.serial, knows: p.serial, watches: watched}
-	if clock, running := steady.Of(g.cfg.Refill).Now(); running {
+	if clock, running := g.cfg.Refill.SteadyClock().Now(); running {
 		m.clock = clock
 	}
 	if p.knows != g.serial {
@@ -209,6 +209,6 @@ func (g *Group) hear(encoded []byte) (*peer, error) {
 	if m.watches {
 		p.polledAt = p.heardAt
 	}
-	steady.Of(g.cfg.Refill).Join(m.clock)
+	g.cfg.Refill.SteadyClock().Join(m.clock)
 	return p, nil
 }

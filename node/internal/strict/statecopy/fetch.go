@@ -49,7 +49,7 @@ func (a *attempt) fetch(ctx context.Context, o overview) error {
 
 // keep merges a page into this node's state, and writes it to the journal if the attempt journals.
 func (a *attempt) keep(ctx context.Context, page state) error {
-	_, err := a.records().Merge(page.buckets, page.reservations)
+	_, err := a.Reservations.MergeLogged(page.buckets, page.reservations)
 	if err != nil || !a.journals {
 		return err
 	}

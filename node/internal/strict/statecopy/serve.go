@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/clock/steady"
 )
 
 var errStarting = errors.New("strict: this node has not loaded its data yet")
@@ -19,8 +18,8 @@ func (c *Copier) whenLoaded(handler gossip.Handler) gossip.Handler {
 }
 
 func (c *Copier) answerSummary([]byte) ([]byte, error) {
-	clock := steady.Of(c.Refill).Proven()
-	o := overview{summary: c.index(0).summary, horizon: uint64(c.records().Horizon()), clock: clock}
+	clock := c.Refill.SteadyClock().Proven()
+	o := overview{summary: c.index(0).summary, horizon: uint64(c.Reservations.Horizon()), clock: clock}
 	return o.encode(), nil
 }
 

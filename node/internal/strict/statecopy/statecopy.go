@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/clock/refill"
-	"github.com/openclaw/edge/node/internal/clock/steady"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/peerapi"
@@ -97,7 +96,7 @@ func (c *Copier) run(ctx context.Context, a *attempt) error {
 		return err
 	}
 	c.pause.Store(0)
-	c.records().RaiseHorizon(int64(o.horizon))
+	c.Reservations.RaiseHorizon(int64(o.horizon))
 	return nil
 }
 
@@ -113,8 +112,8 @@ func (c *Copier) Sync(ctx context.Context) error {
 // Clocks encodes two times for which journals and snapshots have no field: the refill clock of
 // strict limits, and the horizon, before which reservation records are forgotten.
 func (c *Copier) Clocks() []byte {
-	clock := steady.Of(c.Refill).Proven()
-	return codec.Writer{}.Int(c.records().Horizon()).Int(int64(clock))
+	clock := c.Refill.SteadyClock().Proven()
+	return codec.Writer{}.Int(c.Reservations.Horizon()).Int(int64(clock))
 }
 
 // RaiseClocks advances the two times that Clocks has encoded in b, unless this node's are later. It
@@ -123,7 +122,7 @@ func (c *Copier) RaiseClocks(b []byte) {
 	r := codec.NewReader(b)
 	horizon, clock := r.Int(), r.Int()
 	if r.Err() == nil {
-		c.records().RaiseHorizon(horizon)
+		c.Reservations.RaiseHorizon(horizon)
 		c.Refill.SetSteady(crdt.Instant(clock))
 	}
 }
@@ -138,5 +137,3 @@ func (c *Copier) backOff(ctx context.Context) {
 	case <-ctx.Done():
 	}
 }
-
-func (c *Copier) records() reserve.Strict { return reserve.Strict{R: c.Reservations} }

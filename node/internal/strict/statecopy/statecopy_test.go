@@ -161,12 +161,12 @@ func TestACopyIsCompleteAndSynced(t *testing.T) {
 				packer.Add(&ledger.Grant{GrantName: name, Amount: crdt.Token, At: crdt.StampAt(time.Now()), Until: time.Now().Unix() + 3600}, 1<<30)
 			}
 			must(t, from.Customers.Records().Join(packer.Take(nil), func(uint32) {}))
-			from.records().RaiseHorizon(1234)
+			from.Reservations.RaiseHorizon(1234)
 			from.Refill.SetSteady(5678)
 			if gossiped {
 				buckets, _ := from.Limiter.PackStrict(0, 1, 0, pageSize)
 				records, _ := from.Reservations.PackStrict(0, pageSize)
-				_, err := to.records().Merge(buckets, records)
+				_, err := to.Reservations.MergeLogged(buckets, records)
 				must(t, err)
 			}
 			to.copyOver(from, gossip.MaxCall)
@@ -179,8 +179,8 @@ func TestACopyIsCompleteAndSynced(t *testing.T) {
 			if items, _ := next.Customers.Records().Scan(0, nil, 2*topUps); len(items) != topUps {
 				t.Errorf("%d of %d top-ups", len(items), topUps)
 			}
-			if next.records().Horizon() != 1234 || next.Refill.SteadyNow() != 5678 {
-				t.Errorf("horizon %d, clock %d", next.records().Horizon(), next.Refill.SteadyNow())
+			if next.Reservations.Horizon() != 1234 || next.Refill.SteadyNow() != 5678 {
+				t.Errorf("horizon %d, clock %d", next.Reservations.Horizon(), next.Refill.SteadyNow())
 			}
 		})
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
@@ -49,7 +48,7 @@ func (c *crawl) take(o *harness.Operator, name, key string, cost int64) {
 }
 
 func keysOf(o *harness.Operator, name string) (n int) {
-	private.Of(o.Limiter).Store().Keys(o.Find(name), 0, func(key string) bool {
+	o.Limiter.Store().Keys(o.Find(name), 0, func(key string) bool {
 		if !limit.IsOverflow(key) {
 			n++
 		}
@@ -235,7 +234,7 @@ func TestUsageFromPeersLoadsAboveMaxBuckets(t *testing.T) {
 			nodes[0].Reload(2, fmt.Sprintf(crawledLimits, 50))
 			time.Sleep(settled)
 			var kept []string
-			private.Of(nodes[2].Limiter).Store().Keys(nodes[2].Find("crawled"), 0, func(key string) bool {
+			nodes[2].Limiter.Store().Keys(nodes[2].Find("crawled"), 0, func(key string) bool {
 				if key != limit.LossKey {
 					kept = append(kept, strings.Clone(key))
 				}
@@ -362,7 +361,7 @@ func TestASlidingWindowIsChargedForNoMoreCellsThanItsCapacity(t *testing.T) {
 `
 	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		o := nodes[0]
-		later := func() int64 { return private.Of(o.Limiter).Store().Measure(true).Later }
+		later := func() int64 { return o.Limiter.Store().Measure(true).Later }
 		for name, want := range map[string]int64{"one": 0, "five": 146, "many": 426} {
 			before := later()
 			o.MustTake(name, "ann", 1)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/rating"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -286,7 +285,7 @@ func TestTablesKnowTheirHeap(t *testing.T) {
 		"raters":          func(o *harness.Operator, i int) { vote(o, i%100, fmt.Sprint(i)) },
 	} {
 		withMemory(t, []int64{1 << 30}, func(nodes []*harness.Operator) {
-			budget := private.Of(nodes[0].Limiter).Store().Budget()
+			budget := nodes[0].Limiter.Store().Budget()
 			room, before := budget.Room().Data, heap()
 			for i := range count {
 				add(nodes[0], i)

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/internal/support/private"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
@@ -68,7 +67,7 @@ func (c *busyCluster) expectConverged() {
 	for key, want := range c.taken {
 		hashes := map[uint64]bool{}
 		for _, m := range c.ms {
-			b := private.Of(m.Limiter).Store().Open(m.Find("busy"), busyKey(key), store.Find)
+			b := m.Limiter.Store().Open(m.Find("busy"), busyKey(key), store.Find)
 			var got crdt.Milli
 			if b.Bucket != nil {
 				got, hashes[b.CellsHash()] = b.InWindow(), true

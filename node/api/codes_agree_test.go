@@ -1,4 +1,4 @@
-package errcode
+package api_test
 
 import (
 	"cmp"
@@ -49,7 +49,7 @@ func TestWordsAndCodesAgree(t *testing.T) {
 		}
 		return false
 	}
-	err := filepath.WalkDir("../../..", func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Name() == "client" {
 			return fs.SkipDir
 		}
@@ -75,7 +75,7 @@ func refusalIn(n ast.Node) (r api.Refusal, ok bool) {
 		ok = n.Type != nil && types.ExprString(n.Type) == "api.Refusal"
 	case *ast.CallExpr:
 		name := types.ExprString(n.Fun)
-		ok = name == "api.Refuse" || name == "errcode.With"
+		ok = name == "api.Refuse" || name == "api.WithCode"
 	}
 	if !ok {
 		return r, false
