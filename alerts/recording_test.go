@@ -132,7 +132,7 @@ func record(t *testing.T, voters int, fault func(*stage)) []moment {
 		time.Sleep(recordEvery)
 		s.began = time.Now()
 		for i, m := range s.Machines {
-			nodetest.SetVoters(m.Node, voters)
+			m.Node.Membership().SetVoters(voters)
 			s.attach(i)
 		}
 		s.pass(faultAt)
@@ -160,7 +160,7 @@ func (s *stage) attach(i int) {
 	p.run++
 	p.started = time.Now()
 	var err error
-	p.api, p.metrics, err = nodetest.Handlers(s.Machines[i].Node)
+	p.api, p.metrics, err = s.Machines[i].Node.Handlers()
 	s.must(err)
 }
 

@@ -8,9 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/decision/inbound"
 	"github.com/openclaw/edge/node/internal/limiter"
 )
 
@@ -99,22 +97,15 @@ type Warning struct {
 
 // Decide takes tokens from all limits of a request, or from none. A denial is a Result and not an
 // error, even for a blocked customer. An error means that the request is invalid and that nothing
-// was taken. It is limiter.ErrUnknownLimit or an *api.Refusal.
+// was taken. It is [ErrUnknownLimit] or an *api.Refusal.
 //
 // If Request.Op is set, Decide carries out that operation instead. An operation that fails with a
 // Refusal of status 503 may still have had an effect, so retry it with an idempotency key.
 func (n *Node) Decide(r Request) (Result, error) {
 	req, err := n.requestOf(&r)
-	if r.HTTP != nil {
-		source := sources.Get().(*inbound.Source)
-		defer sources.Put(source)
-		source.Bind(&req, caller.Direct(r.HTTP), n.trust(), r.Key == "" && r.Keys == nil)
-	}
 	var res decision.Result
-	if err == nil && r.Op == OpRefund {
-		err = n.decisions.Refund(&req, &res)
-	} else if err == nil {
-		err = n.decisions.Do(&req, &res)
+	if err == nil {
+		err = n.core().API.Do(&req, r.HTTP, r.Op == OpRefund, &res)
 	}
 	if err != nil {
 		return Result{}, err
@@ -127,7 +118,7 @@ func (n *Node) requestOf(r *Request) (req decision.Request, err error) {
 	if int(r.Op) >= len(decisionOps) {
 		return req, api.Refuse("unknown Op %d", r.Op)
 	}
-	req = decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.program}
+	req = decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.core().Caller}
 	req.WithoutMajority = r.WithoutMajority
 	if r.HTTP != nil && r.Op == OpReserve {
 		return req, api.Refuse("a reservation applies to all limits of its group; omit HTTP, and set Key or Keys")
@@ -178,29 +169,4 @@ func resultOf(op Op, res *decision.Result) Result {
 		}
 	}
 	return out
-}
-
-// chargeChain implements Charge for a spending chain. It uses the decision service, because only
-// that can ask the coordinator to split the cost among the quotas.
-func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error) {
-	var res decision.Result
-	if err := n.decisions.Do(&decision.Request{Op: decision.Charge, Name: limit, Key: key, AnyParts: true, Cost: cost, HasCost: true}, &res); err != nil {
-		return limiter.Bucket{}, err
-	}
-	return res.Buckets[0], nil
-}
-
-// Reset clears a key's usage of a limit or group, and ends its lockout. It keeps top-ups, and skips
-// the limits of a group that have a global key. It returns the same errors as Decide.
-func (n *Node) Reset(limit, key string) error {
-	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true, Caller: n.program}, new(decision.Result))
-}
-
-// ResetNamed is Reset with named keys.
-func (n *Node) ResetNamed(limit string, keys map[string]string) error {
-	args, err := decision.ArgsOf(keys)
-	if err != nil {
-		return err
-	}
-	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Keys: args, Caller: n.program}, new(decision.Result))
 }

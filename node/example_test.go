@@ -12,7 +12,6 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -186,7 +185,7 @@ func Example_reservation() {
 	fmt.Println("reserved:", r.Take.Allowed, r.Take.Level.Whole())
 
 	// The work needs more time, and has used 100 tokens so far. The renewed reservation has a new ID.
-	r, err = n.Renew(r.ID, time.Minute, func(*limiter.Limit) (int64, error) { return 100, nil })
+	r, err = n.Renew(r.ID, time.Minute, func(*node.Limit) (int64, error) { return 100, nil })
 	if err != nil {
 		log.Panic(err)
 	}

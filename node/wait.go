@@ -6,10 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/waiting"
 )
 
@@ -40,7 +38,7 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 		}
 	})()
 	var res decision.Result
-	state, err := n.waits.Wait(canceled, &req, o, &res)
+	state, err := n.core().Waits().Wait(canceled, &req, o, &res)
 	if err != nil {
 		return Result{}, err
 	}
@@ -56,7 +54,7 @@ func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return n.waits.Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
+	return n.core().Waits().Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
 }
 
 // ReportRemaining lowers the bucket of a request to the number of tokens that the upstream provider
@@ -67,14 +65,5 @@ func (n *Node) ReportRemaining(r Request, remaining int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return n.waits.Report(req, "", remaining)
-}
-
-func (n *Node) newWaits() *waiting.Service {
-	return waiting.New(waiting.Config{
-		Writer: uint64(n.writer), Decisions: &n.decisions, Refill: n.refill, View: n.gossip.View,
-		Call: func(ctx context.Context, to gossip.Member, request []byte) ([]byte, error) {
-			return n.gossip.Call(ctx, to, peerapi.MethodWait, request)
-		},
-	})
+	return n.core().Waits().Report(req, "", remaining)
 }

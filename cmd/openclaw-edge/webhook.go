@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 type webhookCmd struct {
@@ -38,7 +38,7 @@ func testWebhook(file string) error {
 	if err != nil {
 		return err
 	}
-	id, err := node.SendTestWebhook(context.Background(), &c)
+	id, err := tools.SendTestWebhook(context.Background(), &c)
 	if err == nil {
 		fmt.Fprintln(stdout, "The receiver accepted the test event", id)
 	}

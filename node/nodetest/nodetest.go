@@ -5,14 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"net/http"
 	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/support/testhook"
 )
 
 // Disk is a directory for the data of simulated nodes, which write in seconds what others write in hours. It is in
@@ -36,59 +34,10 @@ func Local(c config.Config, dir string) config.Config {
 	return c
 }
 
-// Node is a *node.Node. This package cannot name it: the tests of package node use this one.
+// Node is a *node.Node. This package cannot name it: the tests of the packages below node use this one.
 type Node interface {
 	Run(context.Context) error
 	Ready() (bool, string)
-}
-
-// TopUp is POST /v1/topup with an Idempotency-Key, for a node that has no listeners. copies is the number of nodes that have confirmed it.
-func TopUp(n Node, limit, key, id string, tokens int64) (copies int, err error) {
-	type granter interface {
-		TopUp(limit, key, id string, tokens int64) (int, error)
-	}
-	return testhook.Parts(n).(granter).TopUp(limit, key, id, tokens)
-}
-
-// SyncedJournal returns the size to which a power failure would cut each journal file that a node has written, by name.
-func SyncedJournal(n Node) map[string]int64 {
-	return testhook.Parts(n).(interface{ SyncedJournal() map[string]int64 }).SyncedJournal()
-}
-
-// SyncedLog is SyncedJournal for the log of strict limits.
-func SyncedLog(n Node) map[string]int64 {
-	return testhook.Parts(n).(interface{ SyncedLog() map[string]int64 }).SyncedLog()
-}
-
-// SetLogSync replaces the function that syncs a file of the log of strict limits, to simulate a slow or failing disk. It may sleep.
-func SetLogSync(n Node, sync func(*os.File) error) {
-	testhook.Parts(n).(interface{ SetLogSync(func(*os.File) error) }).SetLogSync(sync)
-}
-
-// SetVoters changes gossip.voters of a running node, as a reload does.
-func SetVoters(n Node, count int) {
-	testhook.Parts(n).(interface{ SetVoters(int) }).SetVoters(count)
-}
-
-// Reload applies a config file as POST /-/reload does. A node in virtual time has no file of its own, because a watch would stop the clock.
-func Reload(n Node, path string) error {
-	type reloader interface {
-		ReloadFrom(path string, force bool) ([]string, error)
-	}
-	_, err := testhook.Parts(n).(reloader).ReloadFrom(path, false)
-	return err
-}
-
-// Handler returns the HTTP API of a node that has no listeners.
-func Handler(n Node) (http.Handler, error) {
-	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()
-}
-
-// Handlers is like Handler, and also returns the handler of /metrics, which counts the requests to that API.
-func Handlers(n Node) (api, metrics http.Handler, err error) {
-	return testhook.Parts(n).(interface {
-		Handlers() (api, metrics http.Handler, err error)
-	}).Handlers()
 }
 
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.

@@ -6,6 +6,8 @@ package tools
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/openclaw/edge/node/config"
@@ -14,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/plan/plancsv"
+	"github.com/openclaw/edge/node/internal/webhook"
 )
 
 // The arguments and results of this package's functions.
@@ -47,3 +50,15 @@ func CheckTokens(c *config.Config) error { return access.Check(c) }
 
 // IsLoopback reports whether HOST or HOST:PORT names only this machine, without a name server.
 func IsLoopback(host string) bool { return access.Loopback(host) }
+
+// SendTestWebhook sends one signed event of the type webhook.test to the receiver of a config, and
+// returns its webhook-id. It needs no node.
+func SendTestWebhook(ctx context.Context, cfg *config.Config) (id string, err error) {
+	if cfg.Webhook == nil {
+		return "", errors.New("the config has no webhook section; add one with url and secret_env")
+	}
+	if id, err = webhook.SendTest(ctx, cfg.Webhook, cfg.WebhookTransport); err != nil {
+		return "", fmt.Errorf("webhook: %w", err)
+	}
+	return id, nil
+}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -139,7 +138,7 @@ func New(cfg Config) (_ *Testnet, err error) {
 	if cfg.KnownSize { // only now, because Found starts the first node alone
 		t.voters = len(t.byName)
 		for _, m := range t.Cluster.Machines {
-			nodetest.SetVoters(m.Node, t.voters)
+			m.Node.Membership().SetVoters(t.voters)
 		}
 	}
 	return t, nil

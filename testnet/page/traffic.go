@@ -17,7 +17,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/sim"
@@ -52,7 +52,7 @@ type traffic struct {
 
 // endpoint is one run of a node, with its HTTP API.
 type endpoint struct {
-	*node.Node
+	*inside.Node
 	api   http.Handler
 	token string
 }
@@ -111,7 +111,7 @@ func (t *traffic) close() error {
 
 func (t *traffic) endpoint(net *local.Testnet, m *sim.Machine) endpoint {
 	if t.apis[m].Node != m.Node {
-		handler, err := nodetest.Handler(m.Node)
+		handler, _, err := m.Node.Handlers()
 		if err != nil {
 			handler = http.NotFoundHandler() // each call then fails
 		}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -76,7 +76,7 @@ type business struct {
 func playBusiness(t *testing.T, seed uint64, story func(*business)) {
 	c := &strictCluster{}
 	c.seed(seed, 0xacc)
-	b := &business{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}}
+	b := &business{ledger: &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}}
 	b.file = filepath.Join(nodetest.Disk(t), "edge.yaml")
 	b.delay = oneOf[time.Duration](c, 1, 20, 120) * time.Millisecond
 	if seed%2 == 0 {
@@ -310,7 +310,7 @@ func (b *business) editWithAStaleName() {
 func (b *business) slip(yaml string) {
 	b.save(yaml)
 	m := b.anyMachine()
-	ways := []func(){func() { b.note("%s reloads: %v", m.Name, nodetest.Reload(m.Node, b.file)) }, func() { b.shutDown(m) }, b.crashAll}
+	ways := []func(){func() { b.note("%s reloads: %v", m.Name, b.reload(m)) }, func() { b.shutDown(m) }, b.crashAll}
 	if len(b.Machines) > 1 {
 		ways = append(ways, func() { b.destroy(m, b.Now()) })
 	}
@@ -325,7 +325,7 @@ func (b *business) slip(yaml string) {
 func (b *business) apply(yaml string) {
 	b.save(strings.Replace(yaml, "name: burst", fmt.Sprint("name: burst", b.version), 1))
 	for _, m := range b.Machines {
-		if err := nodetest.Reload(m.Node, b.file); err != nil {
+		if err := b.reload(m); err != nil {
 			b.t.Fatalf("no service: %s rejects a harmless edit: %v", m.Name, err)
 		}
 	}
@@ -358,4 +358,9 @@ func (b *business) repair() {
 	for _, m := range b.Machines {
 		b.auditAccounts(m)
 	}
+}
+
+func (b *business) reload(m *sim.Machine) error {
+	_, err := m.Node.ReloadFrom(b.file, false)
+	return err
 }

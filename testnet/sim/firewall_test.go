@@ -8,7 +8,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -76,7 +75,7 @@ func (c *strictCluster) decideBehind(f firewall, victim *sim.Machine) {
 // wantEveryKindDecided uses each kind of strict limit through one node, with an unused key.
 func (c *strictCluster) wantEveryKindDecided(m *sim.Machine, key string) {
 	n := m.Node
-	_, err := nodetest.TopUp(n, "prepaid", key, "order", 100)
+	_, err := n.TopUp("prepaid", key, "order", 100)
 	if err != nil {
 		c.t.Errorf("%s rejects a top-up: %v", m.Name, err)
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -66,7 +66,7 @@ func playSources(t *testing.T, seed uint64, story func(*sources)) {
 	must(t, err)
 	c := &strictCluster{voters: 3}
 	c.seed(seed, 0x1c0)
-	s := &sources{gap: &gap{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}}, copies: newCopies()}
+	s := &sources{gap: &gap{ledger: &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}}, copies: newCopies()}
 	for _, name := range [][]string{nil, {"kv", "redis"}, {"redis"}, {"kv", "redis"}}[seed%4] {
 		s.stores = append(s.stores, &namedStore{storeLink: storeLink{Store: newSharedStore()}, name: name})
 	}

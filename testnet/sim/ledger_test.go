@@ -15,8 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -63,8 +62,8 @@ type ledger struct {
 	lossy    bool         // some responses are lost
 
 	// strictCluster.mu guards what follows.
-	handlers map[*node.Node]http.Handler
-	paused   map[*node.Node]time.Duration // when each paused node resumes
+	handlers map[*inside.Node]http.Handler
+	paused   map[*inside.Node]time.Duration // when each paused node resumes
 	calls    []*call
 	unshared []period // what a node did to ordinary quotas in this time may be lost, or arrive after its records have expired
 }
@@ -76,7 +75,7 @@ type period struct{ from, to time.Duration }
 func playLedger(t *testing.T, seed uint64, nodes int, story func(l *ledger)) {
 	t.Helper()
 	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, ledgerYAML, func(c *strictCluster) {
-		l := &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}, paused: map[*node.Node]time.Duration{}}
+		l := &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}, paused: map[*inside.Node]time.Duration{}}
 		story(l)
 		l.finish()
 		l.audit()
@@ -96,18 +95,18 @@ type reply struct {
 	pending               bool // the response says "applied":false, which differs from having no such field
 }
 
-func (l *ledger) serve(n *node.Node, r *http.Request) *httptest.ResponseRecorder {
+func (l *ledger) serve(n *inside.Node, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	r.Host, r.RemoteAddr = "127.0.0.1", "127.0.0.1:1"
 	l.handler(n).ServeHTTP(w, r)
 	return w
 }
 
-func (l *ledger) handler(n *node.Node) http.Handler {
+func (l *ledger) handler(n *inside.Node) http.Handler {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.handlers[n] == nil {
-		h, err := nodetest.Handler(n)
+		h, _, err := n.Handlers()
 		must(l.t, err)
 		l.handlers[n] = h
 	}
@@ -127,7 +126,7 @@ func newRequest(method, path string) *http.Request {
 	return r
 }
 
-func (l *ledger) ask(n *node.Node, method, path string) reply {
+func (l *ledger) ask(n *inside.Node, method, path string) reply {
 	w := l.serve(n, newRequest(method, path))
 	r := reply{status: w.Code, pending: strings.Contains(w.Body.String(), `"applied":false`)}
 	if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {

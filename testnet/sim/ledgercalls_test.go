@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 const (
@@ -28,7 +28,7 @@ type call struct {
 	name, customer string // name is a limit or a group
 	key            int
 	cost           int64
-	next           *node.Node // gets the next request; nil: any
+	next           *inside.Node // gets the next request; nil: any
 
 	used    int64 // negative for a credit or a reset
 	bought  int64 // by a top-up that was not revoked

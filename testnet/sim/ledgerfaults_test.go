@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -93,7 +93,7 @@ func (h *history) chooseFaults() []func(*sim.Machine) {
 
 // load starts the given number of calls, spread over roughly the given duration. If a node is
 // given, each call sends its first request to that node.
-func (h *history) load(calls int, within time.Duration, first *node.Node) {
+func (h *history) load(calls int, within time.Duration, first *inside.Node) {
 	for range calls {
 		c, run := h.nextCall()
 		c.next = first
@@ -157,7 +157,7 @@ func (h *history) suspend(m *sim.Machine) {
 	connect(h.link)
 }
 
-func (l *ledger) awaitResume(n *node.Node) {
+func (l *ledger) awaitResume(n *inside.Node) {
 	l.mu.Lock()
 	end := l.paused[n]
 	l.mu.Unlock()

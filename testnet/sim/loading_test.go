@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -95,7 +95,7 @@ func playLoading(t *testing.T, seed uint64, nodes int, store *sharedStore, story
 	must(t, err)
 	c := &strictCluster{store: store, voters: nodes}
 	c.seed(seed, 0x10ad)
-	l := &loading{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}, wrong: map[string][]time.Duration{}}
+	l := &loading{ledger: &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}, wrong: map[string][]time.Duration{}}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: l.configure}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t = cluster, t
 		defer l.reportCalls()
@@ -165,7 +165,7 @@ func (l *loading) callFor(d time.Duration) {
 	}
 }
 
-func (l *loading) isReady(n *node.Node) bool {
+func (l *loading) isReady(n *inside.Node) bool {
 	return l.status(n, "GET", "/readyz", "") == http.StatusOK
 }
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -53,12 +53,12 @@ func (l *loading) populate(m *sim.Machine) {
 	l.log = nil
 }
 
-func (l *loading) status(n *node.Node, method, path, body string) int {
+func (l *loading) status(n *inside.Node, method, path, body string) int {
 	return l.serve(n, httptest.NewRequest(method, path, strings.NewReader(body))).Code
 }
 
 // callAtRandom makes one call. The node must give the right verdict, or decline if it is not ready.
-func (l *loading) callAtRandom(name string, n *node.Node, random *rand.Rand) {
+func (l *loading) callAtRandom(name string, n *inside.Node, random *rand.Rand) {
 	wasReady := l.isReady(n)
 	post := func(what, path, body string, want int) bool {
 		got := l.status(n, "POST", path, body)

@@ -11,15 +11,15 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 // Machine is a simulated host that runs one node at a time. Each run of a node on it is called a life.
 type Machine struct {
 	Name, Region, Addr string
-	Node               *node.Node // nil if no node is running, or if it is stopping
-	Stubborn           bool       // from its next start on, the node rejects any config with a new limit name
+	Node               *inside.Node // nil if no node is running, or if it is stopping
+	Stubborn           bool         // from its next start on, the node rejects any config with a new limit name
 
 	life      int // the number of runs so far
 	writer    string
@@ -43,7 +43,7 @@ type zombie struct {
 
 // useUpNames makes a node apply configs with new limit names until it has no room for another name,
 // and then applies the given limits again.
-func useUpNames(n *node.Node, limits []crdt.Definition, version uint64) error {
+func useUpNames(n *inside.Node, limits []crdt.Definition, version uint64) error {
 	for i, full := 0, false; !full; i++ {
 		var names []crdt.Definition
 		for j := range 64 {

@@ -10,9 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -109,7 +108,7 @@ func TestStartsWithoutMeetingTheOnlyCopy(t *testing.T) {
 				g.note("gossip.voters is lowered")
 				g.isLost, g.members, g.voters = true, empty, len(empty)
 				for _, m := range empty {
-					nodetest.SetVoters(m.Node, g.voters)
+					m.Node.Membership().SetVoters(g.voters)
 				}
 			}
 		})
@@ -134,7 +133,7 @@ func playGap(t *testing.T, seed uint64, nodes int, store *sharedStore, story fun
 	must(t, err)
 	c := &strictCluster{store: store, voters: nodes}
 	c.seed(seed, 0x6a9)
-	g := &gap{ledger: &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}, links: map[string]*storeLink{}}
+	g := &gap{ledger: &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}, links: map[string]*storeLink{}}
 	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: g.configure}, func(t *testing.T, cluster *sim.Cluster) {
 		c.Cluster, c.t = cluster, t
 		defer func() { t.Logf("%s\n%s", strings.Join(g.log, "\n"), strings.Join(standing(cluster), "\n")) }()

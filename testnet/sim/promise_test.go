@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -39,7 +39,7 @@ type promise struct {
 	degraded  bool
 
 	// strictCluster.mu guards the rest, and writes of degraded.
-	covered since[*node.Node]
+	covered since[*inside.Node]
 	judged  int // requests that the promise covered while a voter was missing
 	broken  bool
 }
@@ -67,7 +67,7 @@ func (s since[K]) lasted(key K, d time.Duration) bool {
 func (c *strictCluster) watchPromise() {
 	c.clients.Wait()
 	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{}, joining: since[string]{},
-		together: since[[2]*sim.Machine]{}, covered: since[*node.Node]{}}
+		together: since[[2]*sim.Machine]{}, covered: since[*inside.Node]{}}
 	c.sleep(copiedWithin + time.Second)
 }
 
@@ -106,7 +106,7 @@ func (p *promise) tick() {
 }
 
 // fail reports the first breach. Caller holds strictCluster.mu.
-func (p *promise) fail(n *node.Node, what string) {
+func (p *promise) fail(n *inside.Node, what string) {
 	s := n.Cluster()
 	if !p.broken {
 		p.broken = true
@@ -224,7 +224,7 @@ func (p *promise) losesData(m *sim.Machine) {
 func (p *promise) membersChange() { p.voters, p.unchanged = nil, p.c.Now() }
 
 // judge checks a request that has just ended.
-func (p *promise) judge(n *node.Node, took time.Duration, undecided bool) {
+func (p *promise) judge(n *inside.Node, took time.Duration, undecided bool) {
 	if p == nil {
 		return
 	}

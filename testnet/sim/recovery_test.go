@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -279,7 +278,7 @@ func TestATopUpReachesTheCoordinatorAroundABrokenLink(t *testing.T) {
 		all := c.roles()
 		c.Cut(all[:1], all[1:2])
 		c.sleep(promiseAfter)
-		copies, err := nodetest.TopUp(all[1].Node, "prepaid", "ann", "order", 100)
+		copies, err := all[1].Node.TopUp("prepaid", "ann", "order", 100)
 		must(c.t, err)
 		if d, err := all[1].Node.Take("prepaid", "ann", 30); err != nil || !d.Allowed || copies != 3 {
 			t.Errorf("%d nodes have the top-up, and a take is allowed: %v (%v)", copies, d.Allowed, err)

@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -51,7 +50,7 @@ func TestARollingRestartDeniesNoKindOfOrdinaryLimit(t *testing.T) {
 				voters = nodes
 			}
 			for _, m := range c.Machines {
-				nodetest.SetVoters(m.Node, voters)
+				m.Node.Membership().SetVoters(voters)
 			}
 			load := lawfulLoad{t: t, cluster: c, random: rand.New(rand.NewPCG(seed, 0))}
 			back := time.Now().Add(5 * time.Second).Truncate(time.Minute).Add(time.Minute - load.upTo(joinTakes))
@@ -121,7 +120,7 @@ func (l lawfulLoad) until(done func() bool) {
 	}
 }
 
-func deniedLimits(n *node.Node, newKey string) (denied []string) {
+func deniedLimits(n *inside.Node, newKey string) (denied []string) {
 	for _, limit := range []string{"bucket", "sliding", "short"} {
 		if d, err := n.Take(limit, "k", 1); err != nil || !d.Allowed {
 			denied = append(denied, limit)

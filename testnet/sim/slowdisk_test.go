@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -25,7 +24,7 @@ func (c *strictCluster) slowDisk(m *sim.Machine, final, ramp time.Duration) (set
 	if final > time.Second {
 		firstSlow = time.Hour
 	}
-	nodetest.SetLogSync(m.Node, func(*os.File) error {
+	m.Node.LogStore().SetSync(func(*os.File) error {
 		d := final
 		if passed := c.Now() - began; passed < ramp {
 			d = initial + time.Duration(float64(final-initial)*float64(passed)/float64(ramp))
@@ -115,7 +114,7 @@ func TestNoRequestWaitsForTheSlowDiskOfAFollower(t *testing.T) {
 func TestEveryNodeReportsAVoterWithAFullDisk(t *testing.T) {
 	playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 		full := c.roles()[1]
-		nodetest.SetLogSync(full.Node, func(*os.File) error { return os.ErrInvalid })
+		full.Node.LogStore().SetSync(func(*os.File) error { return os.ErrInvalid })
 		c.takeEverywhere(3*time.Second, time.Second, func(*sim.Machine) bool { return false })
 		c.wantDisk(full, "failing")
 		setSyncTime(full, 0)
@@ -128,7 +127,7 @@ func TestEquallySlowDisksKeepTheirLeader(t *testing.T) {
 	for _, typical := range []time.Duration{900 * time.Millisecond, 1500 * time.Millisecond, 4 * time.Second} {
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 			for _, m := range c.Machines {
-				nodetest.SetLogSync(m.Node, func(*os.File) error {
+				m.Node.LogStore().SetSync(func(*os.File) error {
 					time.Sleep(typical*3/4 + rand.N(typical/2))
 					return nil
 				})

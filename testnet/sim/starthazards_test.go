@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -330,7 +329,7 @@ func (c *strictCluster) breakDisk(m *sim.Machine) (repair func()) {
 	must(c.t, os.Rename(journal, journal+".kept"))
 	must(c.t, os.WriteFile(journal, nil, 0o600))
 	must(c.t, os.MkdirAll(term, 0o700))
-	nodetest.SetLogSync(m.Node, func(*os.File) error { return syscall.EIO })
+	m.Node.LogStore().SetSync(func(*os.File) error { return syscall.EIO })
 	return func() {
 		setSyncTime(m, 0)
 		must(c.t, os.RemoveAll(filepath.Dir(term)))

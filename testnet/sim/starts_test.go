@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -73,7 +72,7 @@ func (b *billing) topUpMeanwhile() (end func()) {
 		for !isClosed(stop) {
 			b.sent++
 			for successes, deadline := 0, b.Now()+3*time.Minute; successes < 2 && b.Now() < deadline; time.Sleep(150 * time.Millisecond) {
-				if _, err := nodetest.TopUp(b.anyNode(random), "prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil {
+				if _, err := b.anyNode(random).TopUp("prepaid", "ann", fmt.Sprint(b.sent), 1); err == nil {
 					successes++
 				}
 			}

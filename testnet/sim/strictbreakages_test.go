@@ -48,7 +48,7 @@ var strictBreakages = []breakage{
 
 	// Members and founding.
 	{name: "a node is ready before it is a strict voter", law: "stuck: ", story: "TestAReadyNodeIsAStrictVoter",
-		file: "node/tick.go", from: "n.strict.Counts()", to: "true"},
+		file: "node/internal/core/tick.go", from: "n.strict.Counts()", to: "true"},
 	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
 		file: "node/internal/lifecycle/vote.go", from: "votes && (!p.HasStrict || p.HasStrictVote):", to: "!p.HasStrict || !votes || p.HasStrictVote:"},
 	{name: "a new node ignores its join list", law: "exceeded: ", story: "TestANewNodeInAPartitionWaitsForItsJoinList",
@@ -112,7 +112,7 @@ var strictBreakages = []breakage{
 	{name: "the quorum clock passes the strict one", law: "has gained", story: "TestNoStartAdvancesTheStrictClock",
 		file: "node/internal/clock/refill/steady.go", from: "min(r.target[crdt.Quorum], limit)", to: "max(r.target[crdt.Quorum], limit)"},
 	{name: "the quorum clock stays behind", law: "s ahead", story: "TestRestartsDoNotSeparateTheStrictClock",
-		file: "node/tick.go", from: "n.refill.FollowSteady()", to: ""},
+		file: "node/internal/core/tick.go", from: "n.refill.FollowSteady()", to: ""},
 }
 
 func TestStrictBreakagesAreUpToDate(t *testing.T) {

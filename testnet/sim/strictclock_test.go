@@ -13,7 +13,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -84,7 +83,7 @@ func (c *strictCluster) wantStrictClock(before [2]time.Duration, at time.Duratio
 // eraseSomebody sends a tombstone, which carries readings of the ordinary clocks to strict limits.
 func (c *strictCluster) eraseSomebody() {
 	c.sleep(4 * time.Second) // the ordinary clocks count a downtime after a lease
-	operator := &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}
+	operator := &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}
 	operator.operate(c.victim(), http.MethodPost, "/-/erase/user=bob", nil)
 	c.sleep(time.Second)
 }

@@ -13,14 +13,13 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
 // cutPower is a crash that also loses the parts of the journal and of the log that are not synced yet.
 func (c *strictCluster) cutPower(m *sim.Machine) {
 	synctest.Wait()
-	synced := map[string]map[string]int64{"journal": nodetest.SyncedJournal(m.Node), "log": nodetest.SyncedLog(m.Node)}
+	synced := map[string]map[string]int64{"journal": m.Node.Journal().Synced(), "log": m.Node.LogStore().Synced()}
 	c.note("power failure")
 	c.kill(m)
 	for dir, sizes := range synced {
@@ -33,7 +32,7 @@ func (c *strictCluster) cutPower(m *sim.Machine) {
 // setSyncTime sets how long a running node needs to sync its log. By default that takes no virtual
 // time, so no fault can fall between a write and its sync.
 func setSyncTime(m *sim.Machine, d time.Duration) {
-	nodetest.SetLogSync(m.Node, func(*os.File) error {
+	m.Node.LogStore().SetSync(func(*os.File) error {
 		time.Sleep(d)
 		return nil
 	})

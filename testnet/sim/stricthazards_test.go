@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -232,7 +233,7 @@ func TestOnlyTheCoordinatorRefundsToAStrictLimit(t *testing.T) {
 
 // overload sends a request every interval, to each running node in turn, and returns the latencies
 // of those that were allowed.
-func (c *strictCluster) overload(d, interval time.Duration, allows func(n *node.Node, i int) bool) (latencies []time.Duration) {
+func (c *strictCluster) overload(d, interval time.Duration, allows func(n *inside.Node, i int) bool) (latencies []time.Duration) {
 	for i, end := 0, c.Now()+d; c.Now() < end; i++ {
 		up := c.Up()
 		n := up[i%len(up)].Node
@@ -252,8 +253,8 @@ func (c *strictCluster) overload(d, interval time.Duration, allows func(n *node.
 }
 
 // takes returns requests to one bucket, for overload.
-func (c *strictCluster) takes(limit string) func(*node.Node, int) bool {
-	return func(n *node.Node, _ int) bool { return c.take(n, limit, "k", 1).Allowed }
+func (c *strictCluster) takes(limit string) func(*inside.Node, int) bool {
+	return func(n *inside.Node, _ int) bool { return c.take(n, limit, "k", 1).Allowed }
 }
 
 func TestAStrictLimitGetsNoCatchUpRefill(t *testing.T) {
@@ -321,7 +322,7 @@ func TestStrictLimitsWorkWithOtherSettings(t *testing.T) {
 		} {
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second + 60*time.Millisecond)))
 			tc.request.Key = fmt.Sprint("k", tc.request.Capacity)
-			allowed := len(c.overload(tc.lasts, 5*time.Millisecond, func(n *node.Node, _ int) bool {
+			allowed := len(c.overload(tc.lasts, 5*time.Millisecond, func(n *inside.Node, _ int) bool {
 				r, err := n.Decide(tc.request)
 				if err != nil {
 					t.Error(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -49,12 +50,12 @@ type strictCluster struct {
 	cuts      []cut                // the ways in which partition and isolate break a link; nil: it loses everything
 	outside   []*sim.Machine       // machines that the load balancer does not know yet
 
-	mu      sync.Mutex   // guards what follows
-	nodes   []*node.Node // the nodes that a load balancer would use
+	mu      sync.Mutex     // guards what follows
+	nodes   []*inside.Node // the nodes that a load balancer would use
 	grants  map[strictBucket][]*grant
 	slowest time.Duration
 	events  []time.Duration // the times of the entries in log
-	killed  []*node.Node    // crashed nodes, whose later responses a real process would not have sent
+	killed  []*inside.Node  // crashed nodes, whose later responses a real process would not have sent
 }
 
 type strictBucket struct{ limit, key string }
@@ -127,7 +128,7 @@ func (c *strictCluster) note(format string, args ...any) {
 func (c *strictCluster) sleep(d time.Duration) {
 	for end := c.Now() + d; c.Now() < end; time.Sleep(min(20*time.Millisecond, end-c.Now())) {
 		c.promise.tick()
-		var nodes []*node.Node
+		var nodes []*inside.Node
 		for _, m := range c.Up() {
 			if !slices.Contains(c.outside, m) {
 				nodes = append(nodes, m.Node)
@@ -197,7 +198,7 @@ func (c *strictCluster) offerAtRisk(random *rand.Rand) string {
 }
 
 // anyNode returns a running node, or one that has just stopped.
-func (c *strictCluster) anyNode(random *rand.Rand) *node.Node {
+func (c *strictCluster) anyNode(random *rand.Rand) *inside.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.nodes[random.IntN(len(c.nodes))]
@@ -220,13 +221,13 @@ func (c *strictCluster) record(b strictBucket, g *grant) {
 	c.grants[b] = append(c.grants[b], g)
 }
 
-func (c *strictCluster) isKilled(n *node.Node) bool {
+func (c *strictCluster) isKilled(n *inside.Node) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Contains(c.killed, n)
 }
 
-func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d node.Decision) {
+func (c *strictCluster) take(n *inside.Node, limit, key string, cost int64) (d node.Decision) {
 	var err error
 	start, end := c.timed(func() { d, err = n.Take(limit, key, cost) })
 	if err != nil {

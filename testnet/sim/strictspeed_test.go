@@ -5,8 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 const roundTrip = 80 * time.Millisecond
@@ -23,7 +22,7 @@ func farApart(t *testing.T, story func(c *strictCluster)) {
 
 func TestAStrictRequestTakesOneRoundTrip(t *testing.T) {
 	farApart(t, func(c *strictCluster) {
-		latencies := c.overload(2*time.Second, 3*time.Millisecond, func(n *node.Node, i int) bool { return c.take(n, "offer", fmt.Sprint(i), 1).Allowed })
+		latencies := c.overload(2*time.Second, 3*time.Millisecond, func(n *inside.Node, i int) bool { return c.take(n, "offer", fmt.Sprint(i), 1).Allowed })
 		median := latencies[len(latencies)/2]
 		t.Logf("median %v, maximum %v", median, latencies[len(latencies)-1])
 		if median > roundTrip*12/10 {
@@ -49,7 +48,7 @@ func TestAStrictLimitIsServedUnderOverload(t *testing.T) {
 func (c *strictCluster) bytesReplicated() int {
 	bytes := int(bytesSent(c.Cluster))
 	for _, m := range c.roles()[1:] {
-		for _, size := range nodetest.SyncedLog(m.Node) {
+		for _, size := range m.Node.LogStore().Synced() {
 			bytes += int(size)
 		}
 	}

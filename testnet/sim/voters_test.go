@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -19,7 +18,7 @@ func (c *strictCluster) setVoters(count int) {
 	c.note("gossip.voters is %d", count)
 	c.voters = count
 	for _, m := range c.roles() {
-		nodetest.SetVoters(m.Node, count)
+		m.Node.Membership().SetVoters(count)
 	}
 }
 
@@ -248,7 +247,7 @@ func TestADemotedVoterGetsItsVoteBackWhileOthersStayAway(t *testing.T) {
 
 func TestALowerSettingOnOneNodeRemovesNoVoter(t *testing.T) {
 	playSized(t, 3, startsYAML, func(c *strictCluster) {
-		nodetest.SetVoters(c.Machines[0].Node, 1)
+		c.Machines[0].Node.Membership().SetVoters(1)
 		c.stop(c.Machines[1])
 		c.sleep(40 * time.Second)
 		c.wantMembers(c.Machines...)

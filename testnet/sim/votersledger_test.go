@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -161,7 +161,7 @@ func (s *sizedHistory) resize() {
 func TestOnlyAKnownSizeKeepsAPaymentThroughAShutdownAndALostDisk(t *testing.T) {
 	for voters, wantLost := range map[int]bool{0: true, 3: false} {
 		playStrict(t, 1, 3, ledgerYAML, func(c *strictCluster) {
-			l := &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}}
+			l := &ledger{strictCluster: c, handlers: map[*inside.Node]http.Handler{}}
 			h, all := &history{ledger: l}, c.roles()
 			c.setVoters(voters)
 			h.shutDown(all[0])

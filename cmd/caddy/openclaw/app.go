@@ -225,7 +225,7 @@ func (a *App) checkLimit(name string) error {
 		return fmt.Errorf("no limit or group is named %q in %s", name, cmp.Or(a.Config, "the built-in limits; set config in the global block "+appName))
 	}
 	n := a.host.node.Load()
-	for deadline := time.Now().Add(applyWithin); n != nil && len(n.InForce().Named(name)) == 0; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(applyWithin); n != nil && !n.HasLimit(name); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("the running node does not have %q; see its log for why %s was not applied: its version may be unchanged, or the cluster may have a newer file", name, a.Config)
 		}

@@ -246,7 +246,7 @@ func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 // read as NAME=VALUE only if the name is known. Otherwise the whole word is the customer's key.
 func (s *Service) ParseWords(req *Request, words []string) error {
 	if s.Limits(req) == nil {
-		return s.notALimit(req)
+		return s.NotALimit(req)
 	}
 	var args Args
 	names := s.ArgNames(req)

@@ -130,7 +130,7 @@ func (s *Service) Report(watches []Watch, status int) (counted int) {
 func (s *Service) Observe(req *Request, status int) (counted int, err error) {
 	limits := s.Limits(req)
 	if limits == nil {
-		return 0, s.notALimit(req)
+		return 0, s.NotALimit(req)
 	}
 	var watches []Watch
 	cause := denials.Cause{Request: req.described()}

@@ -215,11 +215,11 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	limits := s.Limits(req)
 	if limits == nil {
-		return nil, s.notALimit(req)
+		return nil, s.NotALimit(req)
 	}
 	settles := func(l *limiter.Limit) bool { return l.Amount != "" || l.InFlight }
 	if isGroup(req, limits) && (req.Op == TopUp || req.Op == Reserve && !slices.ContainsFunc(limits, settles)) {
-		return nil, s.notALimit(req)
+		return nil, s.NotALimit(req)
 	}
 	for _, l := range limits {
 		if err := l.Unsupported(); err != nil && !req.maySkip(l) {
@@ -261,9 +261,9 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 
 func isGroup(req *Request, limits []*limiter.Limit) bool { return limits[0].Name != req.Name }
 
-// notALimit returns the error for the name of a group where one limit is needed, or for an unknown
+// NotALimit returns the error for the name of a group where one limit is needed, or for an unknown
 // name.
-func (s *Service) notALimit(req *Request) error {
+func (s *Service) NotALimit(req *Request) error {
 	var members []string
 	for _, l := range s.Limits(req) {
 		members = append(members, l.Name)

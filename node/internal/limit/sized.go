@@ -174,16 +174,6 @@ func (l *Limit) Clamped(size Size) *Limit {
 	return l.sized(size)
 }
 
-// Asked returns the variant of the limit that applies to a caller's key, and the key of its bucket.
-// For a caller-sized limit, it uses the maximum size, which applies unless the caller supplies another.
-func (l *Limit) Asked(key string) (*Limit, string) {
-	if l.sizes == nil {
-		return l.For(key), key
-	}
-	l = l.sized(l.sizes.most)
-	return l, l.SizedKey(key)
-}
-
 // SizedKey returns the bucket key for a caller's key at this variant's rate.
 func (l *Limit) SizedKey(key string) string {
 	var room [crdt.MaxKey + 1]byte

@@ -15,30 +15,6 @@ import (
 // A charge reports usage that has already happened, so it cannot be denied. Usage beyond the
 // capacity becomes a debt. A credit reverses a take or a charge.
 
-// Charge records tokens that have already been used, even if the bucket has fewer left. If it
-// returns an error, which is ErrUnknownLimit or an *api.Refusal, nothing was charged. For a
-// spending chain on a node, the result's Level, Used and Debt are sums over the chain.
-func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
-	n.start.Use()
-	a, err := n.askBucket(limit, key, cost)
-	if err == nil {
-		err = n.MayCharge(a.Limit)
-	}
-	if err != nil {
-		return Bucket{}, err
-	}
-	if a.IsChain() && n.cfg.ChargeChain != nil {
-		return n.cfg.ChargeChain(limit, key, cost)
-	}
-	if a.IsChain() {
-		ChargeChain(n, &a)
-	} else if !a.Exempt {
-		n.AdjustAt(a.Limit, a.Key, a.Cost)
-	}
-	n.Share([]Ask{a}, nil)
-	return n.LookAt(a.Limit, a.Key), nil
-}
-
 // MayCharge returns an error if l cannot be charged because this node does not know the cluster's
 // time of day yet. With a wrong clock, charging a quota could start a future window, which a take
 // would refuse to start. A strict limit needs the time too, to account for how long the node was
@@ -50,21 +26,6 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied, Again: true,
 		Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; " +
 			"nothing was counted; retry in a second or on another node"}
-}
-
-// Credit returns up to the given number of tokens to a key's bucket, but no more than were used.
-// The Cost of the result is the number of tokens actually credited.
-func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
-	a, err := n.askBucket(limit, key, tokens)
-	if err != nil {
-		return Decision{}, err
-	}
-	asks := []Ask{a}
-	err = n.GiveBack(OpCredit, asks)
-	if n.cfg.Credited != nil {
-		n.cfg.Credited(&asks[0], key, tokens, err)
-	}
-	return asks[0].Decision, err
 }
 
 // creditHere credits up to a.Cost tokens to this node's copy of the bucket, and sets a.Cost to the
@@ -196,29 +157,4 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 		return api.Refuse("top-ups cannot exceed %d tokens per window, and this key already has %d", most, l.ToppedUp().Whole())
 	}
 	return n.MayCharge(l)
-}
-
-// TopUp adds tokens to a key's quota until the current window ends. If it returns an error, which
-// is an *api.Refusal, the top-up does not count.
-//
-// In a node, it is a top-up of the HTTP API without an ID: it returns once a majority of the voters
-// has it. A Limiter outside a node stores the top-up in the bucket itself.
-func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
-	n.start.Use()
-	if n.cfg.TopUp != nil {
-		return n.cfg.TopUp(l, key, tokens)
-	}
-	if err := n.CheckNoAllowance(l, key); err != nil {
-		return err
-	}
-	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
-		return err
-	}
-	b := n.store.Open(l, key, store.Admit)
-	defer b.Close()
-	if b.Bucket == nil {
-		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: l.Name + " has reached its maximum number of buckets; increase its max_buckets"}
-	}
-	b.TopUp(&l.Definition, l.Reading(), crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
-	return nil
 }

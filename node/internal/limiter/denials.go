@@ -21,11 +21,12 @@ func LogDenials(n *Limiter, asks []Ask, request func(ask int) denials.Request) {
 		if request != nil {
 			r = request(i)
 		}
-		n.logDenial(&a.Decision, a.Key, r)
+		n.LogDenial(&a.Decision, a.Key, r)
 	}
 }
 
-func (n *Limiter) logDenial(d *Decision, key string, r denials.Request) {
+// LogDenial records one decision in the denial log.
+func (n *Limiter) LogDenial(d *Decision, key string, r denials.Request) {
 	denial := denials.Denial{Limit: d.Limit, Key: d.Limit.Shown(key), Reason: api.ReasonRateLimited, Shadow: d.Allowed, Locked: d.LockedFor > 0, Cost: d.Cost}
 	switch {
 	case d.Exempt:

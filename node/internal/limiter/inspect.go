@@ -29,17 +29,8 @@ type Bucket struct {
 	LockoutStep int           // position of the last lockout in the limit's list, from 1; 0 if none is remembered
 }
 
-// Look returns the state of a key's bucket without taking any tokens. An unknown key is reported as
-// a full bucket.
-func (n *Limiter) Look(limit, key string) (Bucket, error) {
-	a, err := n.askBucket(limit, key, 1)
-	if err != nil {
-		return Bucket{}, err
-	}
-	return n.LookAt(a.Limit, a.Key), nil
-}
-
-// LookAt is like Look, but takes a resolved limit and a normalized bucket key.
+// LookAt returns the state of a bucket without taking any tokens. The key must be normalized. An
+// unknown key is reported as a full bucket.
 func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	r := l.Reading()
 	b := crdt.NewBucket(r)

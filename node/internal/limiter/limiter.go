@@ -85,9 +85,6 @@ type Config struct {
 	// FreedBy is when so many tokens of a bucket come back from open reservations, if nobody settles them; nil: there are none.
 	FreedBy func(l *Limit, key string, tokens int64) (at time.Time, ok bool)
 
-	// ChargeChain carries out Charge for a spending chain, if it is not nil. It is for use within this module.
-	ChargeChain func(limit, key string, cost int64) (Bucket, error)
-
 	// EachRunningKey visits the number of running calls for each key of a concurrency limit that has
 	// any. It may be nil.
 	EachRunningKey func(visit func(limit, key string, calls int64))
@@ -100,12 +97,6 @@ type Config struct {
 
 	// Applied is called with each set that comes into force, the first one included, by one goroutine at a time. It may be nil.
 	Applied func(*crdt.Set)
-
-	// Credited is called after Credit, and may be nil. a.Cost is what was given, and text is the key as Credit got it.
-	Credited func(a *Ask, text string, requested int64, err error)
-
-	// TopUp, unless it is nil, carries out Limiter.TopUp.
-	TopUp func(l *Limit, key string, tokens int64) error
 
 	// Denied is called when a quota denies a cost above 1 on this node, and may be nil. It must be quick, and must copy key to keep it.
 	Denied func(l *Limit, key string, cost int64, level crdt.Milli)

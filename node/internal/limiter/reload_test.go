@@ -22,7 +22,9 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/frontend/embedded"
 	"github.com/openclaw/edge/node/internal/frontend/envoy"
 	"github.com/openclaw/edge/node/internal/frontend/httpapi"
 	"github.com/openclaw/edge/node/internal/frontend/redis"
@@ -62,7 +64,8 @@ func TestRequestSeesOneSetOfLimits(t *testing.T) {
 			return decided(out.Take, err)
 		},
 		"Reserve": func(s *server) string {
-			out, err := s.api.Reservations.Reserve("a", "acme", 2, time.Minute)
+			calls := embedded.API{Decisions: &decision.Service{Limiter: s.Limiter, Reservations: s.api.Reservations}}
+			out, err := calls.Reserve("a", "acme", 2, time.Minute)
 			if err != nil {
 				return err.Error()
 			}

@@ -26,7 +26,7 @@ type Ask struct {
 }
 
 // Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
-// sets Blocked, Exempt and TooLarge. The decision service and the calls of direct.go share it; the fast path skips it. It is for use within
+// sets Blocked, Exempt and TooLarge. The fast path skips it. It is for use within
 // this module.
 func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts())

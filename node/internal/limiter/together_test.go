@@ -181,7 +181,7 @@ func TestNoCostIsSoLargeThatItIsSmall(t *testing.T) {
 	n.Take("b", "dry", 5)
 	for _, cost := range []int64{math.MaxInt64, 1<<61 + 1, 1 << 61, 1<<60 + 1} {
 		asks := []Ask{ask(n, "a", "alice", cost), ask(n, "b", "dry", 1)}
-		if err := n.Check("a", "alice", cost); err == nil {
+		if _, err := n.Take("a", "alice", cost); err == nil {
 			t.Errorf("a cost of %d passes as possible", cost)
 		}
 		if n.Draw(asks); asks[0].Allowed {

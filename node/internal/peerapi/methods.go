@@ -3,7 +3,7 @@ package peerapi
 import "github.com/openclaw/edge/gossip"
 
 // The calls between members. Each comment says what the caller wants. The formats of the request
-// and the response are described at the handler, which node/assemble.go registers. Package gossip
+// and the response are described at the handler, which node/internal/core/assemble.go registers. Package gossip
 // reserves method 0.
 const (
 	MethodCommit        gossip.Method = 1 // journal an administrative write

@@ -160,13 +160,13 @@ func TestRatingsHaveBounds(t *testing.T) {
 		{"a", "1", true}, {"a", "2", true}, {"a", "3", true}, {"a", "4", false}, {"a", "", true},
 		{"b", "1", true}, {"c", "1", false}, {"c", "", false}, {"b", "2", true}, {"b", "3", false}, {"a", "3", true},
 	} {
-		b, _ := n.Look("bench", "payer")
+		b := n.LookAt(n.Find("bench"), "payer")
 		_, err := n.Rate(Ballot{Subject: c.subject, Vote: 1 - 2*(i%2), Rater: c.rater, Payer: "payer"})
 		var refusal *api.Refusal
 		if (err == nil) != c.ok || err != nil && (!errors.As(err, &refusal) || refusal.Status != 507) {
 			t.Errorf("%d: %v", i, err)
 		}
-		if after, _ := n.Look("bench", "payer"); (after.Level == b.Level) == c.ok {
+		if after := n.LookAt(n.Find("bench"), "payer"); (after.Level == b.Level) == c.ok {
 			t.Errorf("%d: ok is %v, and the level went from %v to %v", i, c.ok, b.Level, after.Level)
 		}
 	}
@@ -230,8 +230,8 @@ func TestManyVotesTravelInPages(t *testing.T) {
 	if most > 30 { // ten votes change ten pages of three quarters of a kilobyte at most
 		t.Errorf("%d frames for ten votes", most)
 	}
-	x, _ := a.Look("bench", "payer")
-	y, _ := b.Look("bench", "payer")
+	x := a.LookAt(a.Find("bench"), "payer")
+	y := b.LookAt(b.Find("bench"), "payer")
 	if len(y.Slots) != 2 || y.Level != x.Level-3000*crdt.Token { // b has paid for its own as well
 		t.Errorf("of the tokens paid for votes %+v are known here, %+v there", x, y)
 	}

@@ -103,16 +103,6 @@ func (r *Reservations) unlink(rec *reservation) {
 	}
 }
 
-// reserveForProgram calls ReserveScreened, and logs any denials. It is for the Go API, which
-// bypasses the decision service and its denial log.
-func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl time.Duration) (Reserved, error) {
-	out, err := r.ReserveScreened(group, asks, ttl)
-	if err == nil {
-		limiter.LogDenials(r.Takes, asks, nil)
-	}
-	return out, err
-}
-
 // CheckTTL returns an error unless ttl is from MinTTL to MaxTTL.
 func CheckTTL(ttl time.Duration) error {
 	if ttl < MinTTL || ttl > MaxTTL {

@@ -1,7 +1,6 @@
 package reserve
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -38,34 +37,6 @@ type Settled struct {
 
 	Spent  [crdt.MaxChain]int64 // as in limiter.Chain, once the usage has been divided
 	Former *api.Spent           // likewise
-}
-
-// Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. An estimate
-// of 0 needs a token to be left, and holds none. For a concurrency limit it acquires one slot, whatever the cost.
-// The error is one of Take's or another *api.Refusal, and then nothing was taken.
-//
-// The reservation lasts for ttl, rounded up to a whole second. Until some minutes after that, Settle replaces the estimate by what was used, on
-// any node and however often it is called. Without a settlement, the estimate is refunded.
-//
-// Nothing is refunded of what a backup bucket or an empty token bucket in shadow mode allowed: the key was not charged. What an overflow bucket
-// has paid returns to that bucket.
-func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration) (Reserved, error) {
-	ask, err := r.Takes.AskOne(limit, key, cmp.Or(cost, 1))
-	ask.Cost = min(ask.Cost, cost)
-	switch {
-	case err == nil:
-		return r.reserveOne(ask, ttl)
-	case ask.Blocked || ask.TooLarge:
-		_, _ = r.reserveOne(ask, ttl) // counts the denial
-	}
-	return Reserved{}, err
-}
-
-func (r *Reservations) reserveOne(ask limiter.Ask, ttl time.Duration) (Reserved, error) {
-	asks := []limiter.Ask{ask}
-	out, err := r.reserveForProgram("", asks, ttl)
-	out.Take = asks[0].Decision
-	return out, err
 }
 
 // Settle records what a reservation has really used, of 0 to crdt.MaxUsed whole tokens. The same

@@ -33,6 +33,7 @@ func reserver(t testing.TB) *node {
 type node struct {
 	*limiter.Limiter
 	*Reservations
+	Calls
 	clock  *refill.Clock
 	config replica.Config
 }
@@ -58,6 +59,7 @@ func quietNode(t testing.TB, capacity int64, per string, maxBuckets uint32, chan
 		t.Fatal(err)
 	}
 	n.Reservations = New(Config{Cluster: "test", Node: "edge-1", Writer: writer, Takes: n.Limiter, Refill: n.clock, View: view, Settled: n.CaughtUp, Wall: time.Now, Quiet: quiet})
+	n.Calls = NewCalls(n.Reservations)
 	n.config = replica.Config{
 		Kinds: []replica.Kind{
 			{Collection: n.Items(), Segments: 1, Names: "r%02d", Prefix: "r"}, // as in a backup

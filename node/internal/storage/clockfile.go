@@ -14,7 +14,6 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/persist/datafile"
 )
 

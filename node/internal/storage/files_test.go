@@ -9,13 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
-	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist/datafile"
 	"github.com/openclaw/edge/testnet/program"
 )
@@ -23,11 +22,11 @@ import (
 // newFiles returns a Files for the parts of a node that does not run, and that node's refill clock.
 func newFiles(t *testing.T, c config.Config) (*storage.Files, *refill.Clock) {
 	t.Helper()
-	n, err := node.New(c)
+	n, err := inside.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	parts, log := harness.PartsOf(n), cmp.Or(c.Logger, slog.Default())
+	parts, log := n, cmp.Or(c.Logger, slog.Default())
 	return storage.NewFiles(storage.FilesConfig{
 		Settings: &c, Refill: parts.Refill(), Limiter: n.Limiter, Reservations: n.Reservations, History: history.New(log, n.Now), Logger: log,
 		Dropped: parts.Dropped(),

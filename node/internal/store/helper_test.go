@@ -10,12 +10,15 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/clock/refill"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/frontend/embedded"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
 type node struct {
 	*limiter.Limiter
+	*embedded.API
 	store  *store.Store
 	refill *refill.Clock
 	cfg    limiter.Config
@@ -38,7 +41,7 @@ func quietNode(t testing.TB, capacity int64, rate string, maxBuckets uint32) *no
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &node{n, n.Buckets().Store(), cfg.Refill, cfg, view}
+	return &node{n, &embedded.API{Decisions: &decision.Service{Limiter: n}}, n.Buckets().Store(), cfg.Refill, cfg, view}
 }
 
 func mustRate(t testing.TB, text string) crdt.Rate {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
@@ -75,9 +76,9 @@ func (s *Service) merge(e *entry) error {
 		var err error
 		switch w.Kind {
 		case account.BucketsKind:
-			err = s.state.Apply(reserve.Effects{Buckets: w.Data}, made, spread)
+			err = s.Reservations.Apply(reserve.Effects{Buckets: w.Data}, made, spread)
 		case account.ReservationsKind:
-			err = s.state.Apply(reserve.Effects{Records: w.Data}, made, spread)
+			err = s.Reservations.Apply(reserve.Effects{Records: w.Data}, made, spread)
 		default:
 			err = s.MergeAccounts(w)
 		}
@@ -85,10 +86,10 @@ func (s *Service) merge(e *entry) error {
 			return err
 		}
 	}
-	if err := s.state.Apply(e.effects, made, spread); err != nil {
+	if err := s.Reservations.Apply(e.effects, made, spread); err != nil {
 		return err
 	}
-	s.records().RaiseHorizon(e.horizon)
+	s.Reservations.RaiseHorizon(e.horizon)
 	return nil
 }
 

@@ -53,11 +53,11 @@ func FuzzOperations(f *testing.F) {
 			t.Fatal(err)
 		}
 		r := reserve.New(reserve.Config{Node: "a", Writer: 2, Takes: l, Refill: clock, View: view, Settled: l.CaughtUp, Wall: time.Now})
-		s, state := &Service{Data: Data{Limiter: l, Reservations: r}}, r
+		s := &Service{Data: Data{Limiter: l, Reservations: r}}
 		operations, _ := s.decodeOperations(&batch{operations: [][]byte{operation}})
 		s.mergeShared(operations)
-		effects, _ := state.NewDraft().Edit(1, func(r any) { execute(r.(*reserve.Reservations), operations) })
-		if err := state.Apply(effects, time.Now(), false); err != nil {
+		effects, _ := r.NewDraft().Edit(1, func(draft *reserve.Reservations) { execute(draft, operations) })
+		if err := r.Apply(effects, time.Now(), false); err != nil {
 			t.Error(err)
 		}
 	})

@@ -211,7 +211,7 @@ func (s *Service) call(ctx context.Context, route group.Route, b *batch) verdict
 	if v.outcome == committed {
 		// Merge the effects now, so that reads on this node show them. An error is harmless,
 		// because gossip delivers them too.
-		_, _ = s.records().Merge(v.effects.Buckets, v.effects.Records)
+		_, _ = s.Reservations.MergeLogged(v.effects.Buckets, v.effects.Records)
 	}
 	return v
 }

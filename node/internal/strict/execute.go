@@ -60,7 +60,7 @@ func (s *Service) mergeShared(operations []*operation) {
 			continue
 		}
 		var err error
-		op.parts, err = s.records().Merge(op.shared.Buckets, op.shared.Records)
+		op.parts, err = s.Reservations.MergeLogged(op.shared.Buckets, op.shared.Records)
 		if err != nil {
 			operations[i] = nil
 		}

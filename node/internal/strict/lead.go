@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/clock/steady"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
@@ -108,8 +107,8 @@ func (l *leader) follow(route group.Route) bool {
 func (l *leader) tick() time.Duration {
 	way := l.way()
 	if way == group.Relayed { // this node receives no entries, so it advances the expiry time of reservation records itself
-		at, _ := l.state.NextHorizon()
-		l.records().RaiseHorizon(at)
+		at, _ := l.Reservations.NextHorizon()
+		l.Reservations.RaiseHorizon(at)
 	}
 	if way != group.Local || !l.Limiter.HasStrict() {
 		return time.Second
@@ -140,7 +139,7 @@ func (l *leader) prepare() bool {
 		if !isIdle {
 			return false
 		}
-		l.draft = l.state.NewDraft()
+		l.draft = l.Reservations.NewDraft()
 		l.edition = edition
 	}
 	if applied > l.released {
@@ -211,8 +210,8 @@ func (l *leader) payOwed() {
 	if !l.prepare() {
 		return
 	}
-	owed := l.state.Owed(maxOwed)
-	horizon, isOverdue := l.state.NextHorizon()
+	owed := l.Reservations.Owed(maxOwed)
+	horizon, isOverdue := l.Reservations.NextHorizon()
 	isDue := isOverdue && horizon > l.horizon || horizon > l.horizon+maxHorizonLag
 	if len(owed) == 0 && !isDue {
 		return
@@ -238,7 +237,7 @@ func (l *leader) propose(e *entry) {
 	e.number = l.number
 	e.madeMS = l.Limiter.Now().UnixMilli()
 	e.clock = l.Refill.SteadyNow()
-	e.horizon, _ = l.state.NextHorizon()
+	e.horizon, _ = l.Reservations.NextHorizon()
 	l.proposed = e.number
 	l.horizon = e.horizon
 	l.hasEnded = !l.Propose(l.term, e.encode())

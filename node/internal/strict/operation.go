@@ -43,9 +43,9 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	var shared reserve.Effects
 	switch op.Kind {
 	case limiter.OpShare:
-		shared.Buckets, shared.Records = s.records().Pack(op.Asks, op.Reservations)
+		shared.Buckets, shared.Records = s.Reservations.PackLogged(op.Asks, op.Reservations)
 	case limiter.OpRenew:
-		shared.Buckets, shared.Records = s.records().Pack(nil, op.Reservations)
+		shared.Buckets, shared.Records = s.Reservations.PackLogged(nil, op.Reservations)
 		return appendEffects(w, shared).String(op.ID)
 	default:
 		shared.Buckets = s.packOrdinaryQuotas(op.Asks)
@@ -75,7 +75,7 @@ func encodeShare(e reserve.Effects) []byte {
 func decodeOperation(b []byte) (*operation, error) {
 	r := codec.NewReader(b)
 	op := new(operation)
-	op.Kind = limiter.OpKind(r.UpTo(limiter.OpRenew))
+	op.Kind = limiter.OpKind(r.UpTo(uint64(limiter.OpRenew)))
 	op.Group = string(r.Bytes())
 	op.TTL = time.Duration(r.UpTo(uint64(reserve.MaxTTL)))
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/reserve"
 )
 
 // The leader executes the operations of a batch in order, but batches can overtake each other. So a

@@ -26,7 +26,6 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
@@ -45,7 +44,6 @@ type Service struct {
 	*group.Group
 	Config
 	Data
-	state   *reserve.Reservations
 	metrics metrics
 	denials denials
 	applied applied
@@ -78,7 +76,6 @@ func New(cfg Config) *Service {
 // first request. It is not part of New, because the limiter cannot be created without the service.
 func (s *Service) Attach(d Data) {
 	s.Data = d
-	s.state = d.Reservations
 	s.Group.Attach(d)
 }
 
@@ -140,8 +137,6 @@ func (s *Service) way() group.Way {
 	route, _ := s.Route()
 	return route.Way
 }
-
-func (s *Service) records() reserve.Strict { return s.Reservations }
 
 // member returns the gossip member with a writer ID. A node has a new writer ID after each start.
 func (s *Service) member(writer uint64) (gossip.Member, bool) {

@@ -81,7 +81,7 @@ func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
 }
 
 func (s *Service) batchesOf(asks []limiter.Ask, parts []reserve.Part) []durable.Batch {
-	buckets, records := s.records().Pack(asks, parts)
+	buckets, records := s.Reservations.PackLogged(asks, parts)
 	// Tagged records (see Reservation.Tagged) belong to another collection, so they get a batch of
 	// their own.
 	var plain, tagged reservations.Packer

@@ -46,8 +46,8 @@ func TestAResumedOwnerGrantsNothingToCallersThatHaveMoved(t *testing.T) {
 		}
 		wantUsed := func(when string, want int64) {
 			t.Helper()
-			if b, err := s.cfg.Decisions.Limiter.Look("api", "ann"); err != nil || b.Used.Whole() != want {
-				t.Fatalf("%s: %d tokens are used, want %d (%v)", when, b.Used.Whole(), want, err)
+			if b := s.cfg.Decisions.Bucket(s.cfg.Decisions.Limiter.Find("api"), "ann"); b.Used.Whole() != want {
+				t.Fatalf("%s: %d tokens are used, want %d", when, b.Used.Whole(), want)
 			}
 		}
 		time.Sleep(2 * renewEvery)

@@ -15,10 +15,10 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/wallclock"
 )
@@ -214,7 +214,7 @@ func startNode(t *testing.T) (base string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, at, _ := nodetest.Start(t, nodetest.Local(c, t.TempDir()), node.New)
+	_, at, _ := nodetest.Start(t, nodetest.Local(c, t.TempDir()), inside.New)
 	return "http://" + at.HTTP
 }
 

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/local"
 )
 
@@ -65,7 +64,7 @@ func assignPlans(ctx context.Context, net *local.Testnet, targets []*target) err
 	if len(rows) == 0 {
 		return nil
 	}
-	api, err := nodetest.Handler(net.Cluster.Machines[0].Node)
+	api, _, err := net.Cluster.Machines[0].Node.Handlers()
 	if err != nil {
 		return fmt.Errorf("assigning plans: %w", err)
 	}

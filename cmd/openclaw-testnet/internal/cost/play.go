@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/local"
 )
 
@@ -103,13 +103,13 @@ func (p *player) call(t *target, r request, out *outcome) {
 func skipSync(*os.File) error { return nil }
 
 // route returns the node of the request's region if it is serving, or else that of the next region.
-func (p *player) route(r request) *node.Node {
+func (p *player) route(r request) *inside.Node {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	machines := p.net.Cluster.Machines
 	for i := range machines {
 		if m := machines[(r.region+i)%len(machines)]; m.Fit() {
-			nodetest.SetLogSync(m.Node, skipSync)
+			m.Node.LogStore().SetSync(skipSync)
 			return m.Node
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
@@ -84,7 +84,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 func idOfAnother(t testing.TB, c config.Config, ahead time.Duration) string {
 	t.Helper()
 	c.WallAhead = ahead
-	other, err := node.New(c)
+	other, err := inside.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}

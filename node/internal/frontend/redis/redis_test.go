@@ -10,11 +10,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/tier"
 )
 
@@ -157,7 +157,7 @@ func TestHalfACommandIsCutOff(t *testing.T) {
 func TestAStopAnswersWhatHasCome(t *testing.T) {
 	c := fixture.Config(t)
 	c.Redis = "127.0.0.1:0"
-	_, at, stop := nodetest.Start(t, c, node.New)
+	_, at, stop := nodetest.Start(t, c, inside.New)
 	conn, err := net.Dial("tcp", at.Redis)
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/clock/steady"
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 

@@ -121,8 +121,8 @@ func TestACopySendsOnlyDifferences(t *testing.T) {
 			t.Errorf("%d of %d bytes for two changes", sent, whole)
 		}
 		for key, want := range []crdt.Milli{1, 2, 0} {
-			if b, err := to.Limiter.Look("ten", to.asks(key)[0].Key); err != nil || b.Used != want*crdt.Token {
-				t.Errorf("key %d has used %v, want %d tokens (%v)", key, b.Used, want, err)
+			if b := to.Limiter.LookAt(to.Limiter.Find("ten"), to.asks(key)[0].Key); b.Used != want*crdt.Token {
+				t.Errorf("key %d has used %v, want %d tokens", key, b.Used, want)
 			}
 		}
 	})

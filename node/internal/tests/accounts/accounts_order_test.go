@@ -12,12 +12,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -92,8 +92,8 @@ func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*harn
 	return pieces
 }
 
-func piecesOf(t *testing.T, n *node.Node) (pieces []piece) {
-	for _, kind := range harness.PartsOf(n).Replicated().Kinds {
+func piecesOf(t *testing.T, n *inside.Node) (pieces []piece) {
+	for _, kind := range n.Replicated().Kinds {
 		segments := make([]int, kind.Segments)
 		for i := range segments {
 			segments[i] = i
@@ -112,19 +112,19 @@ func piecesOf(t *testing.T, n *node.Node) (pieces []piece) {
 
 // stateAfter delivers the pieces to a new node, each from a peer or from a store, and describes all
 // its customers.
-func stateAfter(t *testing.T, r *rand.Rand, source *node.Node, pieces []piece) string {
+func stateAfter(t *testing.T, r *rand.Rand, source *inside.Node, pieces []piece) string {
 	file := r.IntN(2)
 	c := fixture.WithFile(t, config.Default().Embedded(), harness.AccountsFile(1+file, orderFiles[file]))
 	c.Logger = slog.New(slog.DiscardHandler)
-	n, err := node.New(c)
+	n, err := inside.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	readings := harness.PartsOf(source).Refill().Readings()
+	readings := source.Refill().Readings()
 	for p := range crdt.Policies {
-		harness.PartsOf(n).Refill().Shown[p].Store(int64(readings[p]))
+		n.Refill().Shown[p].Store(int64(readings[p]))
 	}
-	kinds := harness.PartsOf(n).Replicated().Kinds
+	kinds := n.Replicated().Kinds
 	for queue := slices.Clone(pieces); len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == p.kind })]
@@ -147,7 +147,7 @@ func stateAfter(t *testing.T, r *rand.Rand, source *node.Node, pieces []piece) s
 	var state strings.Builder
 	for i := range 4 {
 		org := fmt.Sprint("o", i)
-		fmt.Fprintln(&state, harness.PartsOf(n).Customers().Account("org", org))
+		fmt.Fprintln(&state, n.Customers().Account("org", org))
 		for _, name := range []string{"calls", "quota", "added"} {
 			b := n.LookAt(n.Find(name), org)
 			fmt.Fprintln(&state, "   ", name, "used", b.Used, "of", b.Limit.Base(), "and", b.ToppedUp)

@@ -97,7 +97,7 @@ func TestTopUpsAddToTheCapacity(t *testing.T) {
 	harness.Story(t, 2, "limits: [{name: credits, key: org, capacity: 10, window: 3650d, warn_at: 50%}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
 		a.Want("POST /v1/topup/credits/ann?tokens=500", `"topped_up":500,"remaining":510,"capacity":10,.*"idempotent":false`)
-		if err := a.TopUp(a.Find("credits"), "bob", 500); err != nil { // this call stores the top-up inside the bucket, as older releases do
+		if _, err := a.TopUp("credits", "bob", "", 500); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

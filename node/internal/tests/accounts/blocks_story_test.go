@@ -49,8 +49,8 @@ func TestABlockEndsOnAllNodes(t *testing.T) {
 		wantAll("^200 ", blocked...)
 		wantAll("^403 ", "daily/kept")
 		for _, o := range nodes {
-			if list := o.Want("GET /-/plans", `"org=acme","plan":"pro","changed"`); strings.Contains(list, "abuse") || harness.PartsOf(o.Node).Customers().Len().Customers != 2 {
-				t.Errorf("%+v: %s", harness.PartsOf(o.Node).Customers().Len(), list)
+			if list := o.Want("GET /-/plans", `"org=acme","plan":"pro","changed"`); strings.Contains(list, "abuse") || o.Node.Customers().Len().Customers != 2 {
+				t.Errorf("%+v: %s", o.Node.Customers().Len(), list)
 			}
 		}
 	})
@@ -116,7 +116,7 @@ func TestBlockedNetworks(t *testing.T) {
 		a.Want("PUT /-/plans/ip=2001:db8::%2F64?plan=pro&blocked=x", `"customer":"ip=2001:db8::/64","plan":"pro"`)
 		a.Want("PUT /-/plans/ip=2001:db8::1%2F128?blocked=", `"customer":"ip=2001:db8::/64","plan":"pro","changed"`)
 		a.Want("PUT /-/plans/ip=10.0.0.1%2F32?plan=pro&blocked=x", `"customer":"ip=10.0.0.1",`)
-		if harness.PartsOf(a.Node).Customers().HasBlockedNetworks() {
+		if a.Node.Customers().HasBlockedNetworks() {
 			t.Error("takes still look for networks")
 		}
 	})

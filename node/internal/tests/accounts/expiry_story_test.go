@@ -72,7 +72,7 @@ func TestAnOverrideEndsOnAllNodes(t *testing.T) {
 		b.Restart()
 		time.Sleep(10 * time.Second)
 		wantTrialEnded(nodes...)
-		if n := harness.PartsOf(b.Node).Customers().Len(); n.Customers != 1 {
+		if n := b.Node.Customers().Len(); n.Customers != 1 {
 			t.Errorf("an override that has ended still counts: %+v", n)
 		}
 		a.OK("POST /v1/charge/burst/acme?cost=5", "PUT /-/plans/org=acme?blocked=")

@@ -195,7 +195,7 @@ func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
 func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
-		harness.PartsOf(nodes[2].Node).Refill().SetSteady(crdt.Instant(time.Hour))
+		nodes[2].Node.Refill().SetSteady(crdt.Instant(time.Hour))
 		nodes[2].OK("POST /-/erase/org=bob")
 		harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 		nodes[0].Reload(2, strictQuota)
@@ -210,7 +210,7 @@ func TestStrictUsageCountsAfterAnErasureWhileTheOrdinaryClockIsAhead(t *testing.
 	seeds.SkipSlow(t)
 	harness.Story(t, 3, strictQuota, func(_ *memnet.Network, nodes []*harness.Operator) {
 		time.Sleep(15 * time.Second)
-		clock := harness.PartsOf(nodes[2].Node).Refill()
+		clock := nodes[2].Node.Refill()
 		refill.CatchUp(clock, &clock.Shown[crdt.Quorum], crdt.Instant(time.Hour))
 		time.Sleep(5 * time.Second)
 		nodes[1].OK("POST /-/erase/org=bob")

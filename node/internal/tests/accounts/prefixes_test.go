@@ -37,7 +37,7 @@ type prefixStory struct {
 
 // storeUnmarkedBlock blocks an address without ledger.Terms.Network, as older releases did.
 func (s *prefixStory) storeUnmarkedBlock(address string) {
-	accounts := harness.PartsOf(s.Node).Accounts()
+	accounts := s.Node.Accounts()
 	values, _, err := account.Entries(accounts, &account.Change{Key: "net", Value: address, Blocked: new("old")})
 	if err != nil {
 		s.T.Fatal(err)

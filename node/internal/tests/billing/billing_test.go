@@ -40,7 +40,7 @@ func withCluster(t *testing.T, yaml string, play func(c *cluster)) {
 		for _, o := range nodes {
 			o.OK("GET /healthz") // creates the operator's server, which is not safe to do concurrently
 		}
-		i := max(0, slices.IndexFunc(nodes, func(o *harness.Operator) bool { return harness.PartsOf(o.Node).Strict().Coordinates() }))
+		i := max(0, slices.IndexFunc(nodes, func(o *harness.Operator) bool { return o.Node.Strict().Coordinates() }))
 		play(&cluster{net, nodes, nodes[i], nodes[(i+1)%3], nodes[(i+2)%3]})
 	})
 }

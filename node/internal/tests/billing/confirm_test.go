@@ -88,7 +88,7 @@ func TestANewTopUpOnAMinorityChangesNothing(t *testing.T) {
 		for _, limit := range []string{"plain", "credits"} {
 			c.third.Want("POST /v1/topup/"+limit+"/ann?tokens=5", `^503 .*"not_applied"`)
 			c.third.Want("POST /v1/topup/"+limit+"/ann?tokens=5", `^503 .*"not_applied"`, "pay")
-			if err := c.third.TopUp(c.third.Find(limit), "ann", 5); err == nil {
+			if _, err := c.third.TopUp(limit, "ann", "", 5); err == nil {
 				t.Errorf("%s: a top-up in Go succeeded", limit)
 			}
 		}

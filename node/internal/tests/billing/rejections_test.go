@@ -92,7 +92,7 @@ func TestMistakenOperationsAreRejected(t *testing.T) {
 		{"top-up of a default allowance", nil, send("POST /v1/topup/trial/acme?tokens=5"), "", "^400 .*by default.*" + separateQuota},
 		{"top-up of another plan's allowance", nil, gift, "", "^400 .*in the plan pro.*" + separateQuota},
 		{"top-up of an override", []step{override("10")}, buy, "", "^400 .*override.*" + separateQuota},
-		{"top-up in Go", nil, embedded(func(o *harness.Operator) error { return o.TopUp(o.Find("trial"), "acme", 5) }), "", separateQuota},
+		{"top-up in Go", nil, embedded(func(o *harness.Operator) error { _, err := o.TopUp("trial", "acme", "", 5); return err }), "", separateQuota},
 		{"second top-up of credits", []step{buy}, send("POST /v1/topup/credits/acme?tokens=5"), `"remaining":55`, ""},
 		{"top-up beside another customer's override", []step{override("10")}, send("POST /v1/topup/credits/bob?tokens=5"), `"remaining":5`, ""},
 		{"top-up of an unlimited override", []step{override(`"unlimited"`)}, buy, "", ""},

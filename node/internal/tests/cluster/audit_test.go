@@ -51,7 +51,7 @@ func reserveSteadily(nodes []*harness.Operator, lasts time.Duration) {
 }
 
 func reservationsOf(o *harness.Operator) replica.Kind {
-	kinds := harness.PartsOf(o.Node).Replicated().Kinds
+	kinds := o.Node.Replicated().Kinds
 	return kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == account.ReservationsKind })]
 }
 

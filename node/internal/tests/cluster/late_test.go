@@ -130,7 +130,7 @@ func TestAnExpiredNodeReturnsAsANewOne(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				if kept := harness.PartsOf(rest[0].Node).Customers().Len().Tombstones; kept != 0 {
+				if kept := rest[0].Node.Customers().Len().Tombstones; kept != 0 {
 					t.Errorf("%d tombstones have not expired", kept)
 				}
 				startCutOff(net, nodes[:1], rest)

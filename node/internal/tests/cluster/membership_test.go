@@ -116,7 +116,7 @@ func TestACrashRightAfterARejoinKeepsTheVotes(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			for _, o := range nodes[1:] {
 				o.OK("POST /v1/take/offer/"+o.Config.Node, "GET /readyz")
-				if refill := harness.PartsOf(o.Node).Refill().State.Load(); !refill.Majority {
+				if refill := o.Node.Refill().State.Load(); !refill.Majority {
 					t.Errorf("%d rejoined: %s has no majority, and the refill speeds %v", rejoining, o.Config.Node, refill.Speeds)
 				}
 			}

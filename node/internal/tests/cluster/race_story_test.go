@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -130,7 +130,7 @@ func someLimits(t *testing.T, r *rand.Rand) []crdt.Definition {
 }
 
 // spend makes one request of a random kind.
-func spend(t *testing.T, n *node.Node, r *rand.Rand) {
+func spend(t *testing.T, n *inside.Node, r *rand.Rand) {
 	limit, key := "hot", fmt.Sprint("key-", r.IntN(30))
 	if r.IntN(2) == 0 {
 		limit, key = "cold", fmt.Sprint("stranger-", r.IntN(5000))

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -19,7 +19,7 @@ func TestARenamedNodeWithoutAGossipPortSucceedsItself(t *testing.T) {
 		for i, name := range []string{"a", "b", "c", "a"} {
 			cfg.Node, cfg.Gossip = name, ""
 			cfg.WallAhead += 40 * 24 * time.Hour // the only node keeps its data, however long it was down
-			n, err := node.New(cfg)
+			n, err := inside.New(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -34,7 +34,7 @@ func BenchmarkReplication(b *testing.B) {
 	})
 	lag := func() (worst time.Duration) {
 		for _, n := range nodes {
-			for _, m := range harness.PartsOf(n.Node).Gossip().View().Members {
+			for _, m := range n.Node.Gossip().View().Members {
 				worst = max(worst, m.Lag)
 			}
 		}
@@ -42,7 +42,7 @@ func BenchmarkReplication(b *testing.B) {
 	}
 	sent := func() (sum uint64) {
 		for _, n := range nodes {
-			sum += harness.PartsOf(n.Node).Gossip().Stats().BytesOut
+			sum += n.Node.Gossip().Stats().BytesOut
 		}
 		return sum
 	}

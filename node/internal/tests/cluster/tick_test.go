@@ -102,7 +102,7 @@ func TestTheRefillClockTicksEvery20ms(t *testing.T) {
 		o := nodes[0]
 		o.Config.Tick = 0
 		o.Restart()
-		clock := harness.PartsOf(o.Node).Refill()
+		clock := o.Node.Refill()
 		time.Sleep(5 * time.Second)
 		moves, last := 0, clock.Reading(crdt.Quorum)
 		for range 1000 {

@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -141,7 +141,7 @@ var lifeCycles = map[string]struct {
 		s.Config.Gossip = ""
 		s.event("new", func() {
 			var err error
-			if s.Node, err = node.New(s.Config); err != nil {
+			if s.Node, err = inside.New(s.Config); err != nil {
 				s.T.Fatal(err)
 			}
 		}, 0)

@@ -22,7 +22,7 @@ func reloadWarnings(m *harness.Machine, version int, yaml string) string {
 	m.T.Helper()
 	path := filepath.Join(m.T.TempDir(), "edge.yaml")
 	fixture.WriteFile(m.T, path, harness.AccountsFile(version, yaml))
-	warnings, err := harness.PartsOf(m.Node).ReloadFrom(path, false)
+	warnings, err := m.Node.ReloadFrom(path, false)
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestAFileWithOutdatedLimitsStillChangesVoters(t *testing.T) {
 	harness.Story(t, 3, ordinaryYAML, func(_ *memnet.Network, nodes []*harness.Operator) {
 		path := filepath.Join(t.TempDir(), "edge.yaml")
 		fixture.WriteFile(t, path, harness.AccountsFile(1, strictYAML+"gossip: {voters: 5}"))
-		_, err := harness.PartsOf(nodes[0].Node).ReloadFrom(path, false)
+		_, err := nodes[0].Node.ReloadFrom(path, false)
 		if got := nodes[0].Cluster().WantedVoters; got != 5 || err == nil {
 			t.Errorf("the setting is %d, and the reload returns %v", got, err)
 		}

@@ -313,7 +313,7 @@ func TestTheLogHasBoundedLinesWithAllCounts(t *testing.T) {
 		if err := os.WriteFile(path, []byte(file+"log_denials: true\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := harness.PartsOf(n.Node).ReloadFrom(path, false); err != nil {
+		if _, err := n.Node.ReloadFrom(path, false); err != nil {
 			t.Fatal(err)
 		}
 		deny("<b>\n\x1b[2J", 5)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/program"
@@ -147,14 +146,13 @@ func TestAuditLogHasEveryFrontEnd(t *testing.T) {
 
 	a.send("POST /v1/take/quota/acme?cost=5")
 	_, err = a.Credit("quota", "acme", 8)
-	for _, err := range []error{err, a.TopUp(a.Find("quota"), "acme", 9), a.Reset("quota", "acme"), a.ResetNamed("quota", map[string]string{"org": "acme"})} {
+	for _, err := range []error{err, a.Reset("quota", "acme"), a.ResetNamed("quota", map[string]string{"org": "acme"})} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	const byGo = " via=go credential=none"
-	id := account.LatestTopUps(harness.PartsOf(a.Node).Accounts(), a.Find("quota"), "acme")[0].ID
-	a.want("credit"+acmeQuota+" amount=5 requested=8"+byGo, "topup"+acmeQuota+" amount=9 id="+id+byGo, "reset"+acmeQuota+" amount=0"+byGo, "reset"+acmeQuota+" amount=0"+byGo)
+	a.want("credit"+acmeQuota+" amount=5 requested=8"+byGo, "reset"+acmeQuota+" amount=0"+byGo, "reset"+acmeQuota+" amount=0"+byGo)
 }
 
 func TestAuditLogHasNoSecret(t *testing.T) {

@@ -45,7 +45,7 @@ func startProvider(t *testing.T, key issuer.Key) string {
 func reloadSection(o *harness.Operator, section string) string {
 	path := filepath.Join(o.T.TempDir(), "edge.yaml")
 	fixture.WriteFile(o.T, path, signedInLimits+"jwt: {"+section+"}")
-	warnings, err := harness.PartsOf(o.Node).ReloadFrom(path, false)
+	warnings, err := o.Node.ReloadFrom(path, false)
 	if err != nil {
 		return err.Error()
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
-	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 // This file tests combinations of settings that TestEveryFrontEndDecidesAlike cannot express.
@@ -87,14 +87,14 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 // must hash such a key when it loads the bucket.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
-	n, _, stop := nodetest.Start(t, c, node.New)
+	n, _, stop := nodetest.Start(t, c, inside.New)
 	l, err := n.Find("throttle").In(limit.Size{Capacity: 10 * crdt.Token, Rate: fixture.MustRate(t, "1/h")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.Draw([]limiter.Ask{{Key: l.SizedKey("sk-secret"), Decision: limiter.Decision{Limit: l, Cost: 4}}}) // Draw does not normalize keys
 	stop()
-	n, _, stop = nodetest.Start(t, c, node.New)
+	n, _, stop = nodetest.Start(t, c, inside.New)
 	if res, err := n.Decide(node.Request{Limit: "throttle", Key: "sk-secret", Capacity: 10, RefillRate: "1/h"}); err != nil || res.Remaining != 5 {
 		t.Errorf("%+v, %v; want 5 remaining", res, err)
 	}
@@ -131,7 +131,7 @@ func TestThrottleWithAQuantityOfZeroOnlyReads(t *testing.T) {
 // Without a burst, the bucket refills several times within one tick of the refill clock.
 func TestACallerBelowItsRateIsAllowedBetweenTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, stop := nodetest.Start(t, fixture.WithFile(t, fixture.Config(t).Embedded(), throttleLimit), node.New)
+		n, _, stop := nodetest.Start(t, fixture.WithFile(t, fixture.Config(t).Embedded(), throttleLimit), inside.New)
 		for pause, want := range map[time.Duration]int{12 * time.Millisecond: 200, 5 * time.Millisecond: 100} {
 			allowed := 0
 			for range 200 {
@@ -231,9 +231,9 @@ plans: {pro: {calls: {capacity: 1000, refill_rate: 1000}}}`)
 			f.Decide(r)
 		}
 	}
-	since := harness.PartsOf(f.Node).Refill().Reading(crdt.Quorum)
+	since := f.Node.Refill().Reading(crdt.Quorum)
 	nodetest.Eventually(t, "the fast rate would have refilled them", func() bool {
-		return harness.PartsOf(f.Node).Refill().Reading(crdt.Quorum)-since > crdt.Instant(20*time.Millisecond)
+		return f.Node.Refill().Reading(crdt.Quorum)-since > crdt.Instant(20*time.Millisecond)
 	})
 	for i := range 50 {
 		f.Take("calls", fmt.Sprint("pro", i), 10)
@@ -249,7 +249,7 @@ plans: {pro: {calls: {capacity: 1000, refill_rate: 1000}}}`)
 }
 
 func TestASingleTakeAllocatesNothing(t *testing.T) {
-	n, err := node.New(fixture.WithFile(t, fixture.Config(t), orgKey+`
+	n, err := inside.New(fixture.WithFile(t, fixture.Config(t), orgKey+`
 limits:
   - {name: plain, key: org, capacity: 1000000, refill_rate: 1}
   - {name: address, key: ip, capacity: 1000000, refill_rate: 1, exempt: [10.0.0.0/8]}
@@ -258,7 +258,7 @@ plans: {pro: {plain: 2000000}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := harness.PartsOf(n).Customers().Set("org", "192.0.2.1", func(string, string) (string, string) { return "pro", "" }); err != nil {
+	if _, err := n.Customers().Set("org", "192.0.2.1", func(string, string) (string, string) { return "pro", "" }); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"plain", "address", "tokens"} {

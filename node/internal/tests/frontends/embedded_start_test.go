@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -31,8 +32,8 @@ func isolatedConfig(t *testing.T, settings string) config.Config {
 	return c
 }
 
-func newNode(t *testing.T, c config.Config) *node.Node {
-	n, err := node.New(c)
+func newNode(t *testing.T, c config.Config) *inside.Node {
+	n, err := inside.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +41,7 @@ func newNode(t *testing.T, c config.Config) *node.Node {
 }
 
 // goRun calls Run in a new goroutine, and does not wait for the node.
-func goRun(t *testing.T, n *node.Node) (stop func()) {
+func goRun(t *testing.T, n *inside.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- n.Run(ctx) }()
@@ -53,7 +54,7 @@ func goRun(t *testing.T, n *node.Node) (stop func()) {
 }
 
 // wantTake takes from the limit api, and returns how long that took.
-func wantTake(t *testing.T, n *node.Node, cost int64, allowed bool) time.Duration {
+func wantTake(t *testing.T, n *inside.Node, cost int64, allowed bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	if d, err := n.Take("api", "ann", cost); err != nil || d.Allowed != allowed {
@@ -63,14 +64,14 @@ func wantTake(t *testing.T, n *node.Node, cost int64, allowed bool) time.Duratio
 }
 
 // firstCalls are the ways to use 3 tokens. Each reports whether it was served.
-var firstCalls = map[string]func(n *node.Node) bool{
-	"Take":   func(n *node.Node) bool { d, _ := n.Take("api", "ann", 3); return d.Allowed },
-	"Charge": func(n *node.Node) bool { _, err := n.Charge("api", "ann", 3); return err == nil },
-	"Reserve": func(n *node.Node) bool {
+var firstCalls = map[string]func(n *inside.Node) bool{
+	"Take":   func(n *inside.Node) bool { d, _ := n.Take("api", "ann", 3); return d.Allowed },
+	"Charge": func(n *inside.Node) bool { _, err := n.Charge("api", "ann", 3); return err == nil },
+	"Reserve": func(n *inside.Node) bool {
 		r, _ := n.Reserve("api", "ann", 3, time.Minute)
 		return r.Take.Allowed
 	},
-	"Decide": func(n *node.Node) bool {
+	"Decide": func(n *inside.Node) bool {
 		r, _ := n.Decide(node.Request{Limit: "api", Key: "ann", Cost: 3, Op: node.OpCharge, IdempotencyKey: time.Now().String()})
 		return r.Allowed && (r.Applied == nil || *r.Applied)
 	},

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -34,14 +34,14 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 	} {
 		for _, restart := range []bool{false, true} {
 			c := fixture.WithFile(t, fixture.Config(t), "version: 1\n"+before)
-			n, at, stop := nodetest.Start(t, c, node.New)
+			n, at, stop := nodetest.Start(t, c, inside.New)
 			f := &frontEnds{Running: harness.Running{Node: n, Endpoint: fixture.Endpoint{HTTPAddr: at.HTTP}}, t: t}
 			ann := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/ann?tokens=100&usd=200"))
 			bob := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/bob?tokens=100&usd=200"))
 			c = fixture.WithFile(t, c, "version: 2\n"+after)
 			if restart {
 				stop()
-				f.Node, at, stop = nodetest.Start(t, c, node.New)
+				f.Node, at, stop = nodetest.Start(t, c, inside.New)
 				f.HTTPAddr = at.HTTP
 			} else if err := n.Replace(c.Limits, 2, c.Discard...); err != nil {
 				t.Fatal(err)

@@ -15,13 +15,12 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limit/agreement"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/program"
 )
@@ -59,9 +58,9 @@ type Machine struct {
 	Log    *program.Output
 
 	WrapTransport func(memberlist.NodeAwareTransport) memberlist.NodeAwareTransport // optional
-	Seeds         rand.Source                                                       // optional; see testhook.NewSeeded
+	Seeds         rand.Source                                                       // optional; see inside.NewSeeded
 
-	*node.Node
+	*inside.Node
 	End  func() error // stops the node, and returns the result of Run
 	Stop func()       // stops the node, and fails the test if Run returns an error
 }
@@ -157,13 +156,13 @@ func (m *Machine) TryLaunch() error {
 	return nil
 }
 
-func (m *Machine) newNode() (*node.Node, error) {
+func (m *Machine) newNode() (*inside.Node, error) {
 	c := m.Config
 	c.Voters = cmp.Or(c.Voters, config.UnknownVoters)
 	if m.Seeds == nil {
-		return node.New(c)
+		return inside.New(c)
 	}
-	return testhook.NewSeeded.(func(config.Config, uint64) (*node.Node, error))(c, m.Seeds.Uint64())
+	return inside.NewSeeded(c, new(m.Seeds.Uint64()))
 }
 
 // Start starts a node, and waits until it is ready.

@@ -18,11 +18,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 const (
@@ -43,7 +43,7 @@ const (
 type fixture struct {
 	limitCase
 	t      *testing.T
-	node   *node.Node
+	node   *inside.Node
 	limit  *limit.Limit
 	names  []string // of the key's parts
 	places []string
@@ -78,7 +78,7 @@ func start(t *testing.T, c limitCase) *fixture {
 	for _, d := range f.descriptors() {
 		cfg.Envoy[d.domain] = []config.EnvoyRule{{Limit: name, Match: d.match, Override: d.match == nil}}
 	}
-	n, at, stop := nodetest.Start(t, cfg, node.New)
+	n, at, stop := nodetest.Start(t, cfg, inside.New)
 	nodetest.Eventually(t, "the node accepts charges and resets", func() bool { return n.KnowsTime() && n.CaughtUp() })
 	token, err := os.ReadFile(cfg.DataFile("operator.token"))
 	f.must(err)

@@ -62,7 +62,7 @@ func (f *fixture) keyCalls() []call {
 			return f.middleware(middleware.Config{Key: func(*http.Request) string { return join(v) }}, f.direct(nil))
 		}},
 		{"Take", func(v []string) string { _, err := f.node.Take(name, join(v), 1); return f.resultOf(err) }},
-		{"Check", func(v []string) string { return f.resultOf(f.node.Check(name, join(v), 1)) }},
+		{"Check", func(v []string) string { return f.resultOf(check(f.node, name, join(v))) }},
 		{"Decide", func(v []string) string { return f.decide(node.Request{Key: join(v)}) }},
 		{"Reserve", func(v []string) string { _, err := f.node.Reserve(name, join(v), 1, time.Hour); return f.resultOf(err) }},
 		{"Charge", func(v []string) string { _, err := f.node.Charge(name, join(v), 1); return f.resultOf(err) }},

@@ -11,15 +11,17 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/middleware"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 // goCalls returns the calls of an embedding program. The first four can be denied.
-func goCalls(n *node.Node, key string) []func() error {
+func goCalls(n *inside.Node, key string) []func() error {
 	return []func() error{
 		func() error { _, err := n.Take(name, key, 1); return err },
 		func() error { _, err := n.Reserve(name, key, 10, time.Minute); return err },
-		func() error { return n.Check(name, key, 1) },
+		func() error { return check(n, name, key) },
 		func() error {
 			r, err := n.Decide(node.Request{Limit: name, Key: key, Cost: 100})
 			if r.Reason == api.ReasonBlocked {
@@ -103,4 +105,16 @@ func TestADeniedReservationIsCounted(t *testing.T) {
 	if got := f.node.Stats().Limits[0].Rejected; got != 2 {
 		t.Errorf("%d takes count as rejected, want 2", got)
 	}
+}
+
+// check applies the steps before a take, and takes nothing.
+func check(n *inside.Node, name, key string) error {
+	var res decision.Result
+	if err := n.Decisions.Prepare(&decision.Request{Name: name, Key: key, AnyParts: true, Cost: 1, HasCost: true}, &res); err != nil {
+		return err
+	}
+	if res.Customer != "" {
+		return api.Blocked(res.Customer)
+	}
+	return nil
 }

@@ -36,7 +36,7 @@ func paidStory(t *testing.T, count int, play func(*memnet.Network, []*harness.Op
 	harness.Story(t, count, paidWith(""), func(net *memnet.Network, nodes []*harness.Operator) {
 		for _, o := range nodes {
 			if count > 1 {
-				nodetest.SetVoters(o.Node, count)
+				o.Node.Membership().SetVoters(count)
 				o.Config.Voters, o.Config.Join = count, []string{nodes[0].Addr, nodes[1].Addr}
 			}
 		}

@@ -90,7 +90,7 @@ func (e *editor) wantLeft(key string, tokens float64) {
 	}
 }
 
-func (e *editor) dropped() uint64 { return harness.PartsOf(e.Node).Dropped().Total() }
+func (e *editor) dropped() uint64 { return e.Node.Dropped().Total() }
 
 func TestARevertBringsBackUsageAndTopUpsTogether(t *testing.T) {
 	tier.Full(t)

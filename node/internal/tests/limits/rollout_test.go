@@ -108,7 +108,7 @@ func stopForFile(o *harness.Operator, version int, yaml string) {
 func reloadFile(o *harness.Operator, text string, force bool) (warnings []string, err error) {
 	path := filepath.Join(o.T.TempDir(), "edge.yaml")
 	fixture.WriteFile(o.T, path, text)
-	return harness.PartsOf(o.Node).ReloadFrom(path, force)
+	return o.Node.ReloadFrom(path, force)
 }
 
 func mustReloadFile(o *harness.Operator, version int, yaml string) (warnings string) {

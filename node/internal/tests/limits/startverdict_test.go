@@ -223,7 +223,7 @@ func TestAMajorityThatLacksDataRemovesNoPlan(t *testing.T) {
 	harness.Story(t, 3, strict(withUnusedPlan), func(_ *memnet.Network, nodes []*harness.Operator) {
 		emptied, informed, stale := nodes[0], nodes[1], nodes[2]
 		for _, o := range nodes {
-			nodetest.SetVoters(o.Node, 3)
+			o.Node.Membership().SetVoters(3)
 			o.Config.Voters = 3
 		}
 		time.Sleep(10 * time.Second)
@@ -263,7 +263,7 @@ func TestNewLimitsReachTheSurvivorsOfALostMajority(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Story(t, 5, workingLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 				for _, o := range nodes {
-					nodetest.SetVoters(o.Node, 5)
+					o.Node.Membership().SetVoters(5)
 					o.Config.Voters = 5
 				}
 				time.Sleep(5 * time.Second)

@@ -58,7 +58,7 @@ func burst(nodes []*harness.Operator, request string) int {
 // byRole returns the coordinator and the other nodes.
 func byRole(t *testing.T, nodes []*harness.Operator) (coordinator *harness.Operator, others []*harness.Operator) {
 	t.Helper()
-	i := slices.IndexFunc(nodes, func(o *harness.Operator) bool { return harness.PartsOf(o.Node).Strict().Coordinates() })
+	i := slices.IndexFunc(nodes, func(o *harness.Operator) bool { return o.Node.Strict().Coordinates() })
 	if i < 0 {
 		t.Fatal("there is no coordinator")
 	}
@@ -236,7 +236,7 @@ func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
 
 func TestAClusterWithoutStrictLimitsElectsNobody(t *testing.T) {
 	harness.Story(t, 3, "limits: [{name: offer, key: user, capacity: 1, window: lifetime}]", func(_ *memnet.Network, nodes []*harness.Operator) {
-		if c := nodes[0].Cluster().Coordinator; c != "" || harness.PartsOf(nodes[0].Node).Strict().Available() {
+		if c := nodes[0].Cluster().Coordinator; c != "" || nodes[0].Node.Strict().Available() {
 			t.Errorf("%q coordinates", c)
 		}
 		nodes[1].OK("POST /v1/take/offer/ann")

@@ -74,14 +74,14 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 						t.Errorf("%s: %v used of the hourly limit, want 600 less two hours of refill", when, used)
 					}
 				}
-				before := harness.PartsOf(ms[0].Node).Refill().Reading(0)
+				before := ms[0].Node.Refill().Reading(0)
 				harness.NewOperator(ms[0]).Do("POST /-/restore?merge=true", file)
 				check("after the restore", ms[0])
 				harness.NewOperator(ms[0]).Do("POST /-/restore?merge=true", file)
 				check("after a second restore", ms[0])
 				time.Sleep(3 * time.Second)
 				check("on a peer", ms[1])
-				if passed := time.Duration(harness.PartsOf(ms[0].Node).Refill().Reading(0) - before); passed > time.Minute {
+				if passed := time.Duration(ms[0].Node.Refill().Reading(0) - before); passed > time.Minute {
 					t.Errorf("the refill clock jumped by %v", passed)
 				}
 				harness.StopAll(ms...)

@@ -37,7 +37,7 @@ func takeAndPack(m *harness.Machine) (batches []durable.Batch) {
 
 func wantCommit(m *harness.Machine, batches []durable.Batch, want durable.Receipt) {
 	m.T.Helper()
-	if got, err := harness.PartsOf(m.Node).Commit(m.T.Context(), batches); err != nil || got != want {
+	if got, err := m.Node.Committer().Commit(m.T.Context(), batches); err != nil || got != want {
 		m.T.Fatalf("commit = %+v, %v; want %+v", got, err, want)
 	}
 }
@@ -110,7 +110,7 @@ func TestCommitFailsOnlyIfNeitherDiskNorPeerTakesIt(t *testing.T) {
 		wantCommit(m, batches, durable.Receipt{Nodes: 2})
 		harness.Partition(m.Net, true, m, ms[1])
 		var refusal *api.Refusal
-		if _, err := harness.PartsOf(m.Node).Commit(durable.WithoutMajority(t.Context()), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
+		if _, err := m.Node.Committer().Commit(durable.WithoutMajority(t.Context()), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
 			t.Errorf("got %v, want 503", err)
 		}
 	})

@@ -169,20 +169,20 @@ func TestWhoIsHeard(t *testing.T) {
 		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
 		a, b := ms[0], ms[1]
 		time.Sleep(time.Second)
-		old := uint64(harness.PartsOf(b.Node).Writer())
-		if !harness.PartsOf(a.Node).Hears("edge-1", old) || harness.PartsOf(a.Node).Hears("edge-1", old+1) || harness.PartsOf(a.Node).Hears("edge-0", uint64(harness.PartsOf(a.Node).Writer())) || harness.PartsOf(a.Node).Hears("edge-2", old) {
+		old := uint64(b.Node.Writer())
+		if !a.Node.Storage().Hears("edge-1", old) || a.Node.Storage().Hears("edge-1", old+1) || a.Node.Storage().Hears("edge-0", uint64(a.Node.Writer())) || a.Node.Storage().Hears("edge-2", old) {
 			t.Error("while all is well")
 		}
 		net.Cut(a.Addr, b.Addr)
 		time.Sleep(a.Config.Lease + time.Second)
-		if !harness.PartsOf(a.Node).Hears("edge-1", old) {
+		if !a.Node.Storage().Hears("edge-1", old) {
 			t.Error("a lease after the cut: what it stores is for after the heal")
 		}
 		net.Heal(a.Addr, b.Addr)
 		harness.Kill(b)
 		b.Start()
 		time.Sleep(time.Second)
-		if harness.PartsOf(a.Node).Hears("edge-1", old) || !harness.PartsOf(a.Node).Hears("edge-1", uint64(harness.PartsOf(b.Node).Writer())) {
+		if a.Node.Storage().Hears("edge-1", old) || !a.Node.Storage().Hears("edge-1", uint64(b.Node.Writer())) {
 			t.Error("after its restart")
 		}
 		harness.StopAll(ms...)
@@ -200,14 +200,14 @@ func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
 		net.Cut(lone.Addr, ms[1].Addr)
 		net.Cut(lone.Addr, ms[2].Addr)
 		time.Sleep(2 * lone.Config.Lease)
-		began, before := time.Now(), harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)
+		began, before := time.Now(), lone.Node.Refill().Reading(crdt.Share)
 		for range 600 {
 			for i, m := range ms {
 				m.Take("hourly", fmt.Sprint("key-", i), 1)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		grown, share := time.Duration(harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)-before), time.Since(began)/3
+		grown, share := time.Duration(lone.Node.Refill().Reading(crdt.Share)-before), time.Since(began)/3
 		if grown < share*98/100 || grown > share*102/100 {
 			t.Errorf("its share clock grew by %v in a minute, a third is %v", grown, share)
 		}

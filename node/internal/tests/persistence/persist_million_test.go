@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -39,7 +39,7 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 	c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
 	c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // the test requests each snapshot itself
 	inKV(&c, server.RoundTripper())
-	n, _, stop := nodetest.Start(t, c, node.New)
+	n, _, stop := nodetest.Start(t, c, inside.New)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("key-%012d", i)
 		if d, err := n.Take("hourly", keys[i], int64(1+i%700)); err != nil || !d.Allowed {
@@ -87,7 +87,7 @@ func saveAndRestoreMany(t *testing.T, backend string) {
 		c.DataDir = nodetest.Disk(t) // restore from KV alone
 	}
 	began := time.Now()
-	n, _, _ = nodetest.Start(t, c, node.New)
+	n, _, _ = nodetest.Start(t, c, inside.New)
 	t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
 	for i, key := range keys {
 		b, _ := n.Look("hourly", key)
@@ -109,7 +109,7 @@ func TestAStartWithTheLongestChain(t *testing.T) {
 	c := fixture.Config(t)
 	c.Limits = []crdt.Definition{{Name: "trial", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: uint32(2 * count)}}
 	c.Persist.SnapshotEvery = time.Hour
-	n, _, stop := nodetest.Start(t, c, node.New)
+	n, _, stop := nodetest.Start(t, c, inside.New)
 	used := make([]crdt.Milli, count)
 	save := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -136,7 +136,7 @@ func TestAStartWithTheLongestChain(t *testing.T) {
 
 	c.DataDir = left
 	began := time.Now()
-	n, _, _ = nodetest.Start(t, c, node.New)
+	n, _, _ = nodetest.Start(t, c, inside.New)
 	took, read := time.Since(began), n.Stats().Store.Restored
 	t.Logf("ready after %v, with %d values of %.1f MB", took.Round(time.Millisecond), read.Values, float64(read.Bytes)/1e6)
 	if read.Values != limiter.Segments+deltas {
@@ -162,7 +162,7 @@ func TestAStopKeepsAllBuckets(t *testing.T) {
 	c := fixture.Config(t)
 	c.Limits = []crdt.Definition{{Name: "trial", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: uint32(2 * count)}}
 	c.Persist.SnapshotEvery = time.Hour
-	n, _, stop := nodetest.Start(t, c, node.New)
+	n, _, stop := nodetest.Start(t, c, inside.New)
 	for i := range count {
 		if d, err := n.Take("trial", key(i), int64(1+i%90)); err != nil || !d.Allowed {
 			t.Fatalf("%s: %+v, %v", key(i), d, err)
@@ -172,7 +172,7 @@ func TestAStopKeepsAllBuckets(t *testing.T) {
 	stop()
 	t.Logf("stopped after %v", time.Since(began).Round(time.Millisecond))
 	began = time.Now()
-	n, _, _ = nodetest.Start(t, c, node.New)
+	n, _, _ = nodetest.Start(t, c, inside.New)
 	t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
 	missing := 0
 	for i := range count {

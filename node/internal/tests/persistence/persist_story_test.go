@@ -129,19 +129,19 @@ func TestRestartsNeverRunAheadOfTheWall(t *testing.T) {
 		ms := harness.StartCluster(t, net, 3, func(*config.Config) {})
 		time.Sleep(time.Minute)
 		ms[1].MustTake("hourly", "alice", 1000)
-		taken, began, last := time.Now(), time.Now(), harness.PartsOf(ms[0].Node).Refill().Readings()
+		taken, began, last := time.Now(), time.Now(), ms[0].Node.Refill().Readings()
 		check := func(what string) {
 			t.Helper()
 			for _, m := range ms {
 				for p, before := range last {
-					r, want := time.Duration(harness.PartsOf(m.Node).Refill().Reading(crdt.Policy(p))-before), time.Since(began)
+					r, want := time.Duration(m.Node.Refill().Reading(crdt.Policy(p))-before), time.Since(began)
 					if r > want+time.Second || r < want-20*time.Second { // starts take a while
 						t.Errorf("%s: %s's %v clock has run %v, want %v", what, m.Config.Node, crdt.Policy(p), r, want)
 					}
 				}
 				m.ExpectLevel(what, "hourly", "alice", time.Since(taken).Hours()*100, 1)
 			}
-			began, last = time.Now(), harness.PartsOf(ms[0].Node).Refill().Readings()
+			began, last = time.Now(), ms[0].Node.Refill().Readings()
 		}
 		harness.Kill(ms[2]) // one node crashes, and two keep running
 		time.Sleep(9 * time.Minute)

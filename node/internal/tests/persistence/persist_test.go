@@ -34,7 +34,7 @@ func TestASnapshotOnRequest(t *testing.T) {
 	store := fixture.NewSharedStore(t)
 	c.Stores = &config.Stores{Primary: store, Shared: true}
 	n := harness.StartNode(t, c)
-	nodetest.Eventually(t, "rounds", harness.PartsOf(n.Node).RestoredAll)
+	nodetest.Eventually(t, "rounds", n.Node.RestoredAll)
 	n.Call(t, "POST", "/v1/take/per-user/alice?cost=60", "")
 	if a := n.Call(t, "POST", "/-/snapshot", ""); a.StatusCode != 200 || !strings.Contains(a.Text, `"stored":true`) {
 		t.Fatalf("%s %s", a.Status, a.Text)
@@ -71,7 +71,7 @@ func TestSecretsStayInside(t *testing.T) {
 	var seen []string
 	t.Run("a node's life", func(t *testing.T) {
 		n := harness.StartNode(t, c)
-		nodetest.Eventually(t, "rounds", harness.PartsOf(n.Node).RestoredAll)
+		nodetest.Eventually(t, "rounds", n.Node.RestoredAll)
 		n.Call(t, "POST", "/v1/take/per-user/alice", "")
 		a := n.Call(t, "POST", "/-/snapshot", "")
 		if a.StatusCode != 503 {

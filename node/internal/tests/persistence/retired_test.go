@@ -14,13 +14,13 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/persist/segment"
@@ -46,14 +46,14 @@ func legacyPlan(t *testing.T, customer string) []byte {
 func retiredValues(t *testing.T, c config.Config, customers int) (values []persist.Value, ids []string) {
 	c.Stores = nil
 	for i := range customers + 1 {
-		old, err := node.New(c)
+		old, err := inside.New(c)
 		if err != nil {
 			t.Fatal(err)
 		}
 		add := func(prefix, name string, sequence uint64, payload []byte) {
 			s := segment.Segment{
 				Name: name, Cluster: c.Cluster, Node: c.Node, Writer: uint64(1 + i), Sequence: sequence,
-				Time: time.Now(), Clock: harness.PartsOf(old).Refill().AppendStored(nil), Payload: payload,
+				Time: time.Now(), Clock: old.Refill().AppendStored(nil), Payload: payload,
 			}
 			data, err := s.Bytes()
 			if err != nil {
@@ -132,18 +132,18 @@ func TestRetiredSegmentsAreReplacedInASharedStore(t *testing.T) {
 // The previous release sends collection 3 to a peer whose version it remembers from long ago.
 func TestAPayloadWithTheRetiredCollectionIsAccepted(t *testing.T) {
 	harness.Story(t, 1, retiredLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
-		source, err := node.New(nodes[0].Config)
+		source, err := inside.New(nodes[0].Config)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := harness.PartsOf(source).Customers().Set("org", "new", func(string, string) (string, string) { return "pro", "" }); err != nil {
+		if _, err := source.Customers().Set("org", "new", func(string, string) (string, string) { return "pro", "" }); err != nil {
 			t.Fatal(err)
 		}
-		records := harness.PartsOf(source).Customers().Records()
+		records := source.Customers().Records()
 		accounts, _ := records.Pack(nil, records.Drain(nil, false), 100)
 		legacy := legacyPlan(t, "org=old")
 		payload := slices.Concat([]byte{3, byte(len(legacy))}, legacy, []byte{account.RecordsKind, byte(len(accounts))}, accounts)
-		if learnt, err := replica.New(harness.PartsOf(nodes[0].Node).Replicated()).Unpack(payload, nil); err != nil || len(learnt) != 1 {
+		if learnt, err := replica.New(nodes[0].Node.Replicated()).Unpack(payload, nil); err != nil || len(learnt) != 1 {
 			t.Errorf("Unpack = %v, %v", learnt, err)
 		}
 		nodes[0].Want("GET /-/plans/org=new", `"plan":"pro"`)

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/strict/raftlog"
-	"github.com/openclaw/edge/node/internal/support/testhook"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -20,7 +18,7 @@ import (
 const loggedQuota = "limits: [{name: credits, key: org, capacity: 10, window: lifetime, strict: true}]"
 
 func raftID(o *harness.Operator) uint64 {
-	return testhook.Parts(o.Node).(interface{ LogStore() *raftlog.Store }).LogStore().Info().Self.ID
+	return o.Node.LogStore().Info().Self.ID
 }
 
 func logContains(o *harness.Operator, text string) bool {

@@ -217,7 +217,7 @@ func TestInvalidHeadersAreNamed(t *testing.T) {
 
 func TestAWaiterThatLosesARaceKeepsItsTurn(t *testing.T) {
 	play(t, func(c *cluster) {
-		coordinator := c.nodes[slices.IndexFunc(c.nodes, func(n *harness.Operator) bool { return harness.PartsOf(n.Node).Strict().Coordinates() })]
+		coordinator := c.nodes[slices.IndexFunc(c.nodes, func(n *harness.Operator) bool { return n.Node.Strict().Coordinates() })]
 		for key := range 6 { // try several keys, so that some queue's owner is not the leader and learns of the non-waiting take too late
 			bucket := fmt.Sprint("take/strict-rate/", key)
 			first := start(coordinator, bucket+"?cost=10", "Wait: 5s")

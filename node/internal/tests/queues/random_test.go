@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -26,7 +27,7 @@ const (
 // large requests with a high priority.
 type workload struct {
 	*cluster
-	nodes   [3]atomic.Pointer[node.Node]
+	nodes   [3]atomic.Pointer[inside.Node]
 	stop    context.Context
 	lastKey atomic.Int64
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/tests/harness"
@@ -124,8 +125,9 @@ func TestASlotIsReleasedOnANodeThatHasNotHeardOfIt(t *testing.T) {
 // doKeyed carries out an operation, with one idempotency key for each kind.
 func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost int64) *limiter.Operation {
 	o.T.Helper()
-	ask, err := o.AskOne(limit, key, cost)
-	op := &limiter.Operation{Kind: kind, Asks: []limiter.Ask{ask}, TTL: time.Minute, Key: [12]byte{1, byte(kind)}}
+	var res decision.Result
+	err := o.Decisions.Prepare(&decision.Request{Name: limit, Key: key, Cost: cost, HasCost: true}, &res)
+	op := &limiter.Operation{Kind: kind, Asks: res.Asks(), TTL: time.Minute, Key: [12]byte{1, byte(kind)}}
 	if err == nil {
 		err = reserve.Keyed{R: o.Reservations}.Do(op)
 	}

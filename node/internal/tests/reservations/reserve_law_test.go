@@ -83,7 +83,7 @@ func (l *ledger) step() {
 		}
 	case what < 29:
 		l.net.HealAll()
-	case !l.up[i] || !harness.PartsOf(m.Node).RestoredAll(): // a node that has not finished its start gets no traffic
+	case !l.up[i] || !m.Node.RestoredAll(): // a node that has not finished its start gets no traffic
 	case what < 58 || len(l.promises) == 0:
 		p := &promise{key: fmt.Sprint("key-", l.rng.IntN(ledgerKeys)), cost: 1 + l.rng.Int64N(1000), used: -1}
 		ttl := time.Hour

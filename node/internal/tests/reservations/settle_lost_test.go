@@ -9,19 +9,19 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 // wantSettlement settles as the front ends do, and checks the HTTP status that results.
 func wantSettlement(m *harness.Machine, id string, want int) {
 	m.T.Helper()
 	args, _ := decision.Pairs([]string{"used=7"})
-	parts, err := harness.PartsOf(m.Node).Decisions().Settle(id, args)
+	parts, err := m.Node.Decisions.Settle(id, args)
 	got := http.StatusOK
 	var refusal *api.Refusal
 	switch {
@@ -41,7 +41,7 @@ func wantSettlement(m *harness.Machine, id string, want int) {
 func lostID(m *harness.Machine) string {
 	c := m.Config
 	c.Join = nil
-	other, err := node.New(c)
+	other, err := inside.New(c)
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -53,13 +53,13 @@ func lostID(m *harness.Machine) string {
 }
 
 func unmatched(m *harness.Machine) float64 {
-	return testutil.ToFloat64(harness.PartsOf(m.Node).Dropped().WithLabelValues("settlement", "unmatched"))
+	return testutil.ToFloat64(m.Node.Dropped().WithLabelValues("settlement", "unmatched"))
 }
 
 // The settlement for a concurrency limit has no amount.
 func TestLostReservationIsRejectedWithoutAnAmount(t *testing.T) {
 	harness.WithoutSnapshots(t, 1, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
-		_, err := harness.PartsOf(ms[0].Node).Decisions().Settle(lostID(ms[0]), nil)
+		_, err := ms[0].Node.Decisions.Settle(lostID(ms[0]), nil)
 		if refusal, ok := errors.AsType[*api.Refusal](err); !ok || refusal.Status != http.StatusGone {
 			t.Errorf("got %v, want status 410", err)
 		}

@@ -131,7 +131,7 @@ func TestABurstOnSeveralNodesIsRepaid(t *testing.T) {
 	playOn(t, 3, false, func(s *story) {
 		var sinceTick time.Duration // the refill that repays a take counts from its node's last tick
 		for _, o := range s.nodes {
-			clock := harness.PartsOf(o.Node).Refill()
+			clock := o.Node.Refill()
 			sinceTick = max(sinceTick, time.Duration(clock.Interpolate(crdt.Quorum)-clock.Reading(crdt.Quorum)))
 			o.OK("POST /v1/take/api/k?cost=10")
 		}

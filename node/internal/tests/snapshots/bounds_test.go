@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest/inside"
 )
 
 // totals has the counts that only grow: the tokens taken from the limit "meter", and anonymous
@@ -21,7 +21,7 @@ type floor struct {
 
 func (u usage) total() int64 { return int64(u.Used/crdt.Token) + u.Up }
 
-func readTotals(n *node.Node) totals {
+func readTotals(n *inside.Node) totals {
 	all := totals{}
 	for i := range meterKeys {
 		b, _ := n.Look("meter", user(i))

@@ -168,7 +168,7 @@ func (c *cluster) running() []*host {
 // serving returns the hosts whose nodes have restored their data. A node without a majority still
 // serves.
 func (c *cluster) serving() []*host {
-	return slices.DeleteFunc(c.running(), func(h *host) bool { return !harness.PartsOf(h.Node).RestoredAll() })
+	return slices.DeleteFunc(c.running(), func(h *host) bool { return !h.Node.RestoredAll() })
 }
 
 // isWhole reports whether all nodes are ready and reach each other, so that they agree on the owner

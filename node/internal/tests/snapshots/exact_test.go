@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/replica"
-	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
 )
@@ -101,7 +100,7 @@ func (s *history) mayRefundBeInFlight() bool {
 // wholeSegments packs all segments of a node, or those that it owns. It bypasses the node's
 // snapshots and its tracking of changes.
 func (h *host) wholeSegments(onlyOwned bool) contents {
-	parts := harness.PartsOf(h.Node)
+	parts := h.Node
 	data := parts.Replicated()
 	for i := range data.Kinds { // these buckets lack their records, so those go into retired segments
 		switch k := &data.Kinds[i]; k.ID {

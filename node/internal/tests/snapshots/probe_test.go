@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -57,7 +57,7 @@ func (c *cluster) restore(at time.Time, sets ...[]contents) (found []usages) {
 	time.Sleep(3*cfg.Tick + cfg.Tick/2)
 	synctest.Wait()
 	for _, m := range probes {
-		if !harness.PartsOf(m.Node).RestoredAll() {
+		if !m.Node.RestoredAll() {
 			_, why := m.Ready()
 			c.t.Fatal("the probe has not restored its data: ", why)
 		}
@@ -79,7 +79,7 @@ func holding(name string, values contents) *memory {
 	return m
 }
 
-func readUsages(n *node.Node) usages {
+func readUsages(n *inside.Node) usages {
 	all := usages{}
 	look := func(limit, key string) {
 		if b, err := n.Look(limit, key); err == nil { // an edit may have removed the limit

@@ -1,0 +1,16 @@
+package core
+
+import (
+	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/storage"
+)
+
+// slidingKindOf returns the replica.Kind under which stores and backups hold the buckets of sliding
+// windows.
+func slidingKindOf(l *limiter.Limiter) replica.Kind {
+	return replica.Kind{
+		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: limiter.SlidingBuckets(l)},
+		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket",
+	}
+}
