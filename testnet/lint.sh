@@ -40,8 +40,19 @@ golangci() {
 	fi
 }
 
+# first_release_tree prints the ID of a tree that has the first release's files, also at the paths that they have moved to.
+first_release_tree() (
+	scratch=$(mktemp -d) || exit
+	trap 'rm -r "$scratch"' EXIT
+	export GIT_INDEX_FILE=$scratch/index
+	git ls-tree -r "$first_release" | awk '
+		NR == FNR { to[$1] = $2; next }
+		{ print; dir = file = $4; sub(/\/[^\/]*$/, "", dir); sub(/.*\//, "", file) }
+		dir in to { print $1, $2, $3 "\t" to[dir] "/" file }' testnet/moved.txt - | git update-index --index-info && git write-tree
+)
+
 # The rules for readable code apply to the files that the first release did not have.
-added_files() { git diff --no-renames --diff-filter=A "$@" "$first_release" -- '*.go'; }
+added_files() { git diff --no-renames --diff-filter=A "$@" "$base" -- '*.go'; }
 
 readability() {
 	local patch failed=0
@@ -81,7 +92,8 @@ fi
 check gofmt formatted
 check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
-	check golangci-lint golangci --new-from-rev="$first_release"
+	base=$(first_release_tree) || exit
+	check golangci-lint golangci --new-from-rev="$base"
 	check readability readability
 else
 	echo "golangci-lint and readability: skipped; they check what has changed since commit $first_release, which this clone lacks"

@@ -1,5 +1,5 @@
 // Package limiter decides takes, charges, resets and lockouts from memory. Package limit says what a limit is, and node/internal/store holds
-// the buckets. A request starts at Take (direct.go), which uses TryTake (take.go) for one bucket, and Draw (together.go) for everything else.
+// the buckets. Package decision calls TryTake (take.go) for one bucket, and Draw (together.go) for everything else.
 package limiter
 
 import (
