@@ -32,6 +32,7 @@ import (
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/reserve"
+	"github.com/openclaw/edge/node/internal/support/memory"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -212,6 +213,7 @@ func newServer(t *testing.T, limits []crdt.Definition) *server {
 	l.Begin()
 	return &server{l, t, httpapi.New(httpapi.Config{
 		Limiter: l, Customers: customers, Gate: &access.Gate{Free: access.Operator}, Metrics: noMetrics{}, Logger: log,
+		Room:         new(memory.Budget).Room,
 		Cluster:      func() api.Cluster { return api.Cluster{} },
 		State:        func() (api.State, string) { return api.Ready, "" },
 		Ratings:      rating.New(rating.Config{Limit: "a", Takes: l, Refill: clock, Writer: writer, Wall: now}),

@@ -121,7 +121,9 @@ func TestUnpaidAttemptsOfSeveralNodesArePaidOnce(t *testing.T) {
 			op := &limiter.Operation{Kind: limiter.OpCharge, Asks: cutOff.asks("bench", 70), TTL: time.Minute, Key: [12]byte{1}}
 			parts, _ := Keyed{cutOff.Reservations}.DoHere(op, 0)
 			cutOff.Reservations.Tick()
-			wantLevel(t, cutOff.node, "ann", 300)
+			if b := cutOff.LookAt(cutOff.Find("bench"), "ann"); b.Used != 0 {
+				t.Errorf("a node that is cut off has charged its own bucket with %v", b.Used)
+			}
 
 			if _, err := leader.Reservations.MergeLogged(cutOff.Reservations.PackLogged(nil, parts)); err != nil {
 				t.Fatal(err)

@@ -126,7 +126,7 @@ func TestASlotIsReleasedOnANodeThatHasNotHeardOfIt(t *testing.T) {
 func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost int64) *limiter.Operation {
 	o.T.Helper()
 	var res decision.Result
-	err := o.Decisions.Prepare(&decision.Request{Name: limit, Key: key, Cost: cost, HasCost: true}, &res)
+	err := o.Decisions.Prepare(&decision.Request{Op: decision.Reserve, Name: limit, Key: key, Cost: cost, HasCost: true}, &res)
 	op := &limiter.Operation{Kind: kind, Asks: res.Asks(), TTL: time.Minute, Key: [12]byte{1, byte(kind)}}
 	if err == nil {
 		err = reserve.Keyed{R: o.Reservations}.Do(op)
