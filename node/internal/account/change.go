@@ -122,8 +122,7 @@ func (s *Service) apply(changes []Change, seen crdt.Stamp, out *Applied) (*write
 }
 
 // Repeated returns the indexes of pairs of changes that refer to the same customer, possibly in
-// different spellings. The parameter most limits the number of pairs. It is not a method, because
-// that would make it part of the public API.
+// different spellings. The parameter most limits the number of pairs.
 func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	first := make(map[ledger.Who]int32, len(changes))
 	for i := 0; i < len(changes) && len(pairs) < most; i++ {
@@ -142,9 +141,8 @@ func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
 	return pairs
 }
 
-// Precheck validates a change without applying it. It is not a method, because that would make it
-// part of the public API.
-func Precheck(s *Service, c *Change) error {
+// Precheck validates a change without applying it.
+func (s *Service) Precheck(c *Change) error {
 	if s.Starting != nil && s.Starting() { // validation needs data that is not loaded yet; Apply waits for it
 		return nil
 	}

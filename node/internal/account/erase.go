@@ -88,7 +88,7 @@ func (s *Service) FinishErasures() uint64 {
 
 // purge discards the grants, reservations and buckets that erased customers had before their erasure.
 func (s *Service) purge() {
-	plan.SetRenames(s.Customers, s.isRename)
+	s.Customers.SetRenames(s.isRename)
 	s.Customers.Purge(func(limit string) []string {
 		if l := s.Limiter.Find(limit); l != nil {
 			return l.Keys

@@ -21,9 +21,8 @@ func (s *Service) isHashed(name string) bool {
 	return false
 }
 
-// NamedByHash reports whether the value in a customer's name is a hash, as in api_key=HASH. It is
-// not a method, because that would make it part of the public API.
-func NamedByHash(s *Service, customer string) bool {
+// NamedByHash reports whether the value in a customer's name is a hash, as in api_key=HASH.
+func (s *Service) NamedByHash(customer string) bool {
 	name, value, _ := strings.Cut(customer, "=")
 	return key.IsHash(value) && s.isHashed(name)
 }
@@ -102,8 +101,8 @@ func (s *Service) erasedValues(name, value string) ([]string, error) {
 
 // AssumesSecret reports whether a value that looks like a hash is treated as a secret only because
 // neither interpretation matches a known customer. Call it before a write, because the write makes
-// the customer known. It is not a method, because that would make it part of the public API.
-func AssumesSecret(s *Service, name, value string) bool {
+// the customer known.
+func (s *Service) AssumesSecret(name, value string) bool {
 	if !key.ResemblesHash(value) || !s.isHashed(name) {
 		return false
 	}
@@ -128,9 +127,8 @@ func (s *Service) orphanedValue(name, value string) (string, bool) {
 }
 
 // ShownName returns a customer's name for responses and logs. If the account was created before its
-// key was hashed, its name contains the secret, which ShownName replaces with the hash. It is not a
-// method, because that would make it part of the public API.
-func ShownName(s *Service, customer string) string {
+// key was hashed, its name contains the secret, which ShownName replaces with the hash.
+func (s *Service) ShownName(customer string) string {
 	if name, _, _ := strings.Cut(customer, "="); !OnlyHashed(s, name) {
 		return customer
 	}
@@ -138,7 +136,7 @@ func ShownName(s *Service, customer string) string {
 }
 
 // OnlyHashed reports whether the named key is in use and every limit that uses it hashes its
-// values. It is not a method, because that would make it part of the public API.
+// values.
 func OnlyHashed(s *Service, name string) bool {
 	for _, l := range s.Limiter.InForce().All {
 		for i, part := range key.Parts(l.KeySpec) {

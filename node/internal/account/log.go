@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/plan"
 )
 
 // Log connects accounts to the log of strict limits. Package accountlog implements it.
@@ -24,9 +23,8 @@ type Log interface {
 	Commit(ctx context.Context, batches []durable.Batch) bool
 }
 
-// UseLog sets the Log of a Service, and must be called before the first write. The Log is not an
-// exported field, because that would make it part of the public API.
-func UseLog(s *Service, log Log) { s.log = log }
+// UseLog sets the Log of a Service, and must be called before the first write.
+func (s *Service) UseLog(log Log) { s.log = log }
 
 // ErrInDoubt is returned by Log.WriteGrant if the leader has not confirmed a write.
 var ErrInDoubt = errors.New("account: the write may or may not be committed")
@@ -89,14 +87,14 @@ func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Grant
 // DecideGrant runs on the leader. It validates a top-up or revocation and passes the resulting
 // record to the function commit, which must apply it. No state changes before that. The caller must
 // serialize writes to the same top-up.
-func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Committed, error) {
+func (s *Service) DecideGrant(w GrantWrite, commit func(record []byte) error) (Committed, error) {
 	d, err := s.decide(w)
 	if err != nil {
 		return Committed{}, err
 	}
-	out := Committed{Granted: d.Granted, Record: plan.GrantBatch(s.Customers, d.name)}
+	out := Committed{Granted: d.Granted, Record: s.Customers.GrantBatch(d.name)}
 	if d.grant != nil {
-		if out.Record, err = plan.StageGrant(s.Customers, d.grant); err != nil {
+		if out.Record, err = s.Customers.StageGrant(d.grant); err != nil {
 			return Committed{}, err
 		}
 	}

@@ -23,8 +23,8 @@ const (
 )
 
 // ImportNeed estimates the data that Service.Apply would add, and the working memory that depends
-// on the node's buckets. It is not a method, because that would make it part of the public API.
-func ImportNeed(s *Service, changes []Change) (need memory.Need) {
+// on the node's buckets.
+func (s *Service) ImportNeed(changes []Change) (need memory.Need) {
 	byKey := map[string]int64{}
 	for i := range changes {
 		byKey[changes[i].Key]++
@@ -73,7 +73,7 @@ func RestoreNeed(customers *plan.Customers, batch []byte) (need memory.Need) {
 				need.Data += heapPerGrant + memory.TextBytes(len(in.Key)+len(in.ID))
 			}
 		case *ledger.Erasure:
-			if plan.ErasureByTag(customers, in.Who.Tag()).At == 0 {
+			if customers.ErasureByTag(in.Who.Tag()).At == 0 {
 				need.Data += heapPerErasure
 			}
 		}

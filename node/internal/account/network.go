@@ -102,7 +102,7 @@ func (s *Service) BlockedNetwork(key, value string) string { return BlockedBy(s,
 
 // BlockedBy returns the name of the smallest block that covers an address or a network (the
 // parameter value), or "" if there is none. It leaves out the customer's own entry, which the
-// parameter shown identifies. It is not a method, because that would make it part of the public API.
+// parameter shown identifies.
 func BlockedBy(s *Service, name, value, shown string) string {
 	client, own := key.ParseNetwork(value), key.ParseNetwork(shown).Bits()
 	lengths := s.clientBits(name, client.Addr())
@@ -131,7 +131,6 @@ func (s *Service) isUncounted(name, value string) bool {
 // shows if c changes nothing. These are normally the results of Service.Values. But after the
 // prefix length of an IP key was edited, c may refer to an account that was stored with the old
 // length, and Entries then returns that one. The result is the same before and after c is applied.
-// Entries is not a method, because that would make it part of the public API.
 func Entries(s *Service, c *Change) (values []string, orphaned bool, err error) {
 	values, orphaned, err = s.Values(c.Key, c.Value)
 	if err != nil || !s.isUncounted(c.Key, c.Value) {

@@ -106,8 +106,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 	return nil
 }
 
-// AwaitStart exports awaitStart for callers that read state before they write. It is not a method,
-// because that would make it part of the public API.
+// AwaitStart exports awaitStart for callers that read state before they write.
 func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
 // waitUntil polls the given function, and reports whether it returns true within two seconds.

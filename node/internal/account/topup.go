@@ -155,7 +155,7 @@ func (s *Service) writeHere(g GrantWrite, w *write) (Granted, error) {
 		}
 	}
 	s.unmute(&d)
-	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: plan.GrantBatch(s.Customers, d.name)})
+	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: s.Customers.GrantBatch(d.name)})
 	return d.Granted, nil
 }
 

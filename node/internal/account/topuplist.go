@@ -7,7 +7,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/plan"
 )
 
 const (
@@ -18,7 +17,7 @@ const (
 // TopUpsAfter returns the next page of a key's top-ups. The parameter after is the cursor: the last
 // ID of the previous page. Top-ups are ordered by ID rather than by time, because a retry changes a
 // top-up's time and would move it relative to the cursor.
-func TopUpsAfter(s *Service, l *limit.Limit, key, after string) api.TopUps {
+func (s *Service) TopUpsAfter(l *limit.Limit, key, after string) api.TopUps {
 	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.ID <= after })
 	slices.SortFunc(all, func(a, b api.TopUp) int { return strings.Compare(a.ID, b.ID) })
 	page := api.TopUps{Limit: l.Name, Key: l.Shown(key), TopUps: all}
@@ -29,7 +28,7 @@ func TopUpsAfter(s *Service, l *limit.Limit, key, after string) api.TopUps {
 }
 
 // LatestTopUps returns a key's latest top-ups in the current window, newest first.
-func LatestTopUps(s *Service, l *limit.Limit, key string) []api.TopUp {
+func (s *Service) LatestTopUps(l *limit.Limit, key string) []api.TopUp {
 	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.Expired })
 	slices.SortFunc(all, func(a, b api.TopUp) int { return cmp.Or(b.At.Compare(a.At), strings.Compare(b.ID, a.ID)) })
 	return all[:min(len(all), latestTopUps)]
@@ -40,7 +39,7 @@ func (s *Service) topUps(l *limit.Limit, key string) []api.TopUp {
 	if s == nil || s.Customers == nil {
 		return all
 	}
-	for _, g := range plan.GrantsOf(s.Customers, l.Name, key) {
+	for _, g := range s.Customers.GrantsOf(l.Name, key) {
 		all = append(all, api.TopUp{ID: g.ID, Tokens: g.Amount.Whole(), At: g.At.Time().UTC(), Revoked: g.Revoked, Expired: g.Window != l.First})
 	}
 	return all

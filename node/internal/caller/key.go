@@ -106,8 +106,8 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 	return found, nil
 }
 
-// Extract appends r's value for each part of a key, without normalizing it, to the slice room. It
-// is for use within this module; other programs use Spec. If a repeated cookie gives r several
+// Extract appends r's value for each part of a key, without normalizing it, to the slice room.
+// If a repeated cookie gives r several
 // keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
 	trusts := func(a netip.Addr) bool { return r.isKnownProxy(a) || trusted.Trust(a) }

@@ -19,8 +19,7 @@ func Subject(r *Request, trusted Proxies, tokens *jwt.Verifier) match.Attributes
 	return subject{r}
 }
 
-// subject wraps a Request to add the methods that package match needs, without adding them to the
-// public API.
+// subject wraps a Request to add the methods that package match needs.
 type subject struct{ *Request }
 
 var _ interface {

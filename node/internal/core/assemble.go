@@ -36,7 +36,6 @@ import (
 	"github.com/openclaw/edge/node/internal/rating"
 	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/reserve"
-	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/store/history"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
@@ -82,7 +81,7 @@ func (o Options) New(cfg config.Config) (*Node, error) {
 	if o.Seed != nil {
 		n, err := o.assemble(cfg, uint32(*o.Seed))
 		if err == nil {
-			store.FixHash(n.Limiter.Store(), *o.Seed)
+			n.Limiter.Store().FixHash(*o.Seed)
 		}
 		return n, err
 	}
@@ -133,7 +132,7 @@ func (o Options) assemble(cfg config.Config, run uint32) (*Node, error) {
 		LacksMajority: n.lacksMajority,
 	}
 	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict})
-	account.UseLog(n.accounts, accountLog)
+	n.accounts.UseLog(accountLog)
 	handlers[peerapi.MethodAccountWrite] = accountLog.Answer
 	n.storage = n.newStorage()
 	n.files = n.newFiles()
@@ -295,7 +294,7 @@ func (n *Node) limitsApplied(set *crdt.Set) {
 	n.history.Applied(set)
 	n.keepShortenedWindows()
 	n.tokens.SetLimits(set.Limits)
-	plan.RequestPurge(n.customers) // a changed key setting may map existing buckets to an erased customer again
+	n.customers.RequestPurge() // a changed key setting may map existing buckets to an erased customer again
 	n.strict.Wake()
 }
 
@@ -326,7 +325,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer
 	all[peerapi.MethodWait] = n.waits.Receive
 	all[peerapi.MethodDenials] = n.denials.Answer
-	all[peerapi.MethodDiscards] = limiter.AgreementOf(n.Limiter).AnswerDiscards
+	all[peerapi.MethodDiscards] = n.Limiter.Agreement().AnswerDiscards
 	all[peerapi.MethodFindings] = n.status.Answer
 	all[peerapi.MethodMemoryHistory] = func([]byte) ([]byte, error) { return n.memory.SaveState(), nil }
 	all[peerapi.MethodWillSave] = n.storage.AnswerWillSave

@@ -18,7 +18,6 @@ import (
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/replica"
-	"github.com/openclaw/edge/node/internal/reserve"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
@@ -83,7 +82,7 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer, gap lifecycle.Gap
 func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
 	n.accounts.FinishErasures() // so that no erased name is in the file
 	all := n.replicated()       // new collection values, which share no buffers with gossip and snapshots
-	cut := reserve.BeginCut(n.Reservations, backupBatchSize)
+	cut := n.Reservations.BeginCut(backupBatchSize)
 	defer cut.End()
 	add := func(kind uint8, batch []byte) error {
 		select {
@@ -221,7 +220,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 			}
 		}
 	}
-	records, err := reserve.ReadBackupWithBuckets(n.Reservations, recorded, quotas)
+	records, err := n.Reservations.ReadBackupWithBuckets(recorded, quotas)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/peerapi"
-	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
@@ -75,6 +74,6 @@ func (n *Node) answerAccounts(request []byte) ([]byte, error) {
 	for i := range whos {
 		whos[i] = ledger.Who(request[i*whoSize:])
 	}
-	batch, covered := plan.AccountBatch(n.customers, whos, durable.MaxBatch)
+	batch, covered := n.customers.AccountBatch(whos, durable.MaxBatch)
 	return append(binary.BigEndian.AppendUint16(nil, uint16(covered)), batch...), nil
 }

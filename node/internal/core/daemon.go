@@ -4,7 +4,6 @@ import (
 	"github.com/openclaw/edge/node/internal/core/preview"
 	"github.com/openclaw/edge/node/internal/frontend/httpapi"
 	"github.com/openclaw/edge/node/internal/limit/agreement"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/server"
 	"github.com/openclaw/edge/node/internal/server/reload"
 )
@@ -32,7 +31,7 @@ func (n *Node) apiConfig() httpapi.Config {
 
 // newJudge creates the part that accepts or rejects the limits of a config file.
 func (n *Node) newJudge() *reload.Judge {
-	limits := limiter.AgreementOf(n.Limiter)
+	limits := n.Limiter.Agreement()
 	hasMajority := func() bool { return n.refill.State.Load().Majority }
 	hasAllData := func() bool { return !n.HasStrict() || n.strict.Available() }
 	counter := &preview.Counter{Store: n.Limiter.Store(), Customers: n.customers, EachRunning: n.Reservations.EachRunningKey}

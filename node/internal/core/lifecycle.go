@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/openclaw/edge/node/internal/lifecycle"
-	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // lifeCycle carries out the phases of package lifecycle. This file runs and stops the node's parts,
@@ -60,7 +59,7 @@ func (c *lifeCycle) parts() []part {
 		{name: "absences", run: infallible(n.membership.Run), endsIn: lifecycle.Draining},
 		{name: "repair", run: infallible(n.completeness.Run), endsIn: lifecycle.Draining},
 		{name: "JWT keys", run: infallible(n.tokens.Run), endsIn: lifecycle.Draining},
-		{name: "discard lists", run: infallible(limiter.AgreementOf(n.Limiter).TrackDiscards), endsIn: lifecycle.Draining},
+		{name: "discard lists", run: infallible(n.Limiter.Agreement().TrackDiscards), endsIn: lifecycle.Draining},
 		{name: "config verdict", run: infallible(n.judge.Run), endsIn: lifecycle.Draining},
 
 		{name: "gossip", run: n.gossip.Run, endsIn: lifecycle.Leaving, isAwaited: true},

@@ -156,7 +156,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.files.Keep("queue-pauses.json", n.waits)
 	n.files.Keep("memory.json", n.memory)
 	n.files.Keep("absences.json", n.membership)
-	n.files.Keep("discard.json", limiter.AgreementOf(n.Limiter))
+	n.files.Keep("discard.json", n.Limiter.Agreement())
 	saved, _ := n.history.Previous()
 	if err := n.judge.Start(saved); err != nil {
 		return fmt.Errorf("node: %w", err)

@@ -10,7 +10,7 @@ import (
 // windows.
 func slidingKindOf(l *limiter.Limiter) replica.Kind {
 	return replica.Kind{
-		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: limiter.SlidingBuckets(l)},
+		ID: slidingKind, Bits: 1, Collection: storage.StoredOnly{Buckets: l.SlidingBuckets()},
 		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_bucket",
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/limit"
 )
@@ -152,7 +151,7 @@ func (c *lifeCycle) catchUp() {
 // to return.
 func (c *lifeCycle) resumeClocks() {
 	n := c.node
-	if refill.LacksDowntime(n.refill) {
+	if n.refill.LacksDowntime() {
 		defer n.Limiter.Store().RefillDowntime()
 	}
 	if c.hadMajority { // until then, the time of day is this machine's alone, and a wrong one would refill strict buckets
@@ -164,7 +163,7 @@ func (c *lifeCycle) resumeClocks() {
 		n.refill.FollowSteady()
 	}
 	n.refill.Resume(n.Now())
-	limit.ResumeSteps(n.InForce(), n.Now())
+	n.InForce().ResumeSteps(n.Now())
 }
 
 // hasJumped reports whether a refill clock advanced by more than a second during one tick, as it

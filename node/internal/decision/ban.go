@@ -86,7 +86,7 @@ type Watch struct {
 
 // Watches returns the buckets that may count the response to an allowed request, or nil. The result
 // stays valid when r is reused.
-func Watches(s *Service, r *Result) (all []Watch) {
+func (s *Service) Watches(r *Result) (all []Watch) {
 	r.eachWatch(func(a *limiter.Ask) {
 		cause := s.Limiter.Denials().Keep(denials.Cause{Request: r.request})
 		all = append(all, Watch{a.Limit, strings.Clone(a.Key), cause})

@@ -58,7 +58,7 @@ func (s *Service) sumChains(res *Result) {
 		if a.IsChain() {
 			limiter.ReadChain(s.Limiter, a)
 			left := max(0, sum.Level)
-			for _, next := range limiter.AppendFollowers(s.Limiter, nil, asks[i:i+1]) {
+			for _, next := range s.Limiter.AppendFollowers(nil, asks[i:i+1]) {
 				b := s.Bucket(next.Limit, next.Key)
 				sum.Used, sum.Debt = sum.Used+b.Used, sum.Debt+b.Debt
 				left += max(0, b.Level)

@@ -16,8 +16,8 @@ func Applied(res *Result) *bool { return res.applied }
 
 // KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups,
 // a lockout, or usage that the leader of strict limits has yet to charge.
-func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
-	keys := append(s.Limiter.IdleGrantees(l), limiter.IdleLockouts(s.Limiter, l)...)
+func (s *Service) KeysWithoutBucket(l *limiter.Limit) []string {
+	keys := append(s.Limiter.IdleGrantees(l), s.Limiter.IdleLockouts(l)...)
 	if !l.InFlight && s.Reservations != nil {
 		keys = append(keys, s.Reservations.KeysOnlyInRecords(l)...)
 	}

@@ -34,7 +34,7 @@ func (req *Request) described() denials.Request {
 }
 
 // LogMissingKey adds a take that was rejected to the denial log, if it lacks a usable key for a limit.
-func LogMissingKey(s *Service, req *Request, rejection error) {
+func (s *Service) LogMissingKey(req *Request, rejection error) {
 	isBadRequest := func(err error) bool {
 		refusal, ok := errors.AsType[*api.Refusal](err)
 		return ok && refusal.Status == http.StatusBadRequest

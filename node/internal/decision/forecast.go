@@ -14,7 +14,7 @@ import (
 
 // Forecast returns how long a prepared ask has to wait, or 0 if it fits now. The parameter ahead is
 // the number of tokens that other requests will use first, and may be negative.
-func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
+func (s *Service) Forecast(a limiter.Ask, ahead int64) time.Duration {
 	if a.Exempt {
 		return 0
 	}
@@ -32,7 +32,7 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 			s.Limiter.Waits(&a.Decision)
 		}
 		if a.Limit.Sliding > 0 && b.Level < crdt.Token && a.ResetAfter != api.Never {
-			a.ResetAfter = max(a.LockedFor, limiter.SlidingWait(s.Limiter, a.Limit, a.Key, want))
+			a.ResetAfter = max(a.LockedFor, s.Limiter.SlidingWait(a.Limit, a.Key, want))
 		}
 	}
 	if a.Allowed {
@@ -43,11 +43,11 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 
 // Refundable returns the number of tokens that reservations may still give back to an ask's bucket
 // or chain. That includes settlements whose refund has not been applied yet.
-func Refundable(s *Service, a limiter.Ask) (tokens int64) {
+func (s *Service) Refundable(a limiter.Ask) (tokens int64) {
 	if a.Limit.InFlight {
 		return s.Reservations.Reserved(a.Limit, a.Key)
 	}
-	for _, part := range limiter.AppendFollowers(s.Limiter, []limiter.Ask{a}, []limiter.Ask{a}) {
+	for _, part := range s.Limiter.AppendFollowers([]limiter.Ask{a}, []limiter.Ask{a}) {
 		_, b := s.Limiter.CopyBucket(part.Limit, part.Key)
 		if confirmed, final := s.Reservations.Confirmed(part.Limit, part.Key); !final {
 			used := b.Used()
@@ -62,7 +62,7 @@ func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 
 // Postpone turns a prepared result into a denial. The parameter by is the index of the ask that
 // denies, and wait is the time until a retry.
-func Postpone(s *Service, res *Result, by int, wait time.Duration) {
+func (s *Service) Postpone(res *Result, by int, wait time.Duration) {
 	res.allow()
 	s.Refresh(res)
 	s.sumChains(res)
@@ -75,12 +75,12 @@ func Postpone(s *Service, res *Result, by int, wait time.Duration) {
 
 // Identify returns the hash that identifies a prepared request with an idempotency key. All retries
 // of the request have the same hash.
-func Identify(req *Request, res *Result) [12]byte { return req.hash(res.Asks()) }
+func (req *Request) Identify(res *Result) [12]byte { return req.hash(res.Asks()) }
 
 // IsRetry reports whether this node has a record of an earlier attempt of a prepared request with
 // an idempotency key.
-func IsRetry(s *Service, req *Request, res *Result) bool {
-	op := limiter.Operation{Asks: res.Asks(), Key: Identify(req, res)}
+func (s *Service) IsRetry(req *Request, res *Result) bool {
+	op := limiter.Operation{Asks: res.Asks(), Key: req.Identify(res)}
 	if op.Asks[0].Limit.Name != req.Name {
 		op.Group = req.Name
 	}

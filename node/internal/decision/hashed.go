@@ -69,12 +69,11 @@ func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values 
 // UnusedSecret reports whether a value that looks like a hash was read as a secret that no request
 // has used yet. The retry of a top-up needs it in place of AssumedSecret, which is false once the
 // first attempt has made the customer known.
-func UnusedSecret(res *Result) bool { return res.unusedSecret }
+func (res *Result) UnusedSecret() bool { return res.unusedSecret }
 
 // AssumedSecret reports whether a value that looks like a hash was read as a secret only because it
-// matches no known customer either as a hash or as a secret. It is a function because a method of
-// Result would be part of the public API.
-func AssumedSecret(res *Result) bool { return res.assumedSecret }
+// matches no known customer either as a hash or as a secret.
+func (res *Result) AssumedSecret() bool { return res.assumedSecret }
 
 // UsageKey returns the bucket key for the key values in a usage query. Unlike a Read, it also
 // accepts a network in place of an address, as responses show it.

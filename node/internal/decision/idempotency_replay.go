@@ -28,10 +28,10 @@ func Replay(s *Service, req *Request, res *Result) error {
 		return errNoRecord
 	}
 	honored, _ := reserve.Keyed{R: s.Reservations}.Accepts(&limiter.Operation{Kind: limiter.OpReserve}, true) // Accepts never fails for a reservation
-	if honored && IsRetry(s, req, res) {
+	if honored && s.IsRetry(req, res) {
 		return s.Execute(req, res)
 	}
-	for _, a := range append(limiter.AppendFollowers(s.Limiter, nil, res.Asks()), res.Asks()...) {
+	for _, a := range append(s.Limiter.AppendFollowers(nil, res.Asks()), res.Asks()...) {
 		b := s.Bucket(a.Limit, a.Key)
 		if s.Limiter.Predict(&b, a.Key).Undecided {
 			return errReplayUndecided

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
 )
@@ -34,9 +33,8 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 }
 
 // SetKeyAddress makes the limits with an ipv6_prefix above 64 count an address instead of req.Key.
-// It does nothing unless req.Key is the /64 of that address. It is not a method, because that would
-// make it part of the public API.
-func SetKeyAddress(req *Request, address netip.Addr) {
+// It does nothing unless req.Key is the /64 of that address.
+func (req *Request) SetKeyAddress(address netip.Addr) {
 	var room [64]byte
 	if address.Is6() && string(key.AppendNet(room[:0], address, key.DefaultPrefix)) == req.Key {
 		req.keyAddress = address.String()
@@ -51,7 +49,7 @@ func (req *Request) bucketFor(l *limiter.Limit) (bucket string, lossy bool, err 
 		return req.Key, false, nil
 	}
 	k, err := req.keyFor(l)
-	return k.Bucket, k.Lossy || key.Others(&k) != nil || limit.AddressBlock(l, &k).Blocked != "", err
+	return k.Bucket, k.Lossy || key.Others(&k) != nil || l.AddressBlock(&k).Blocked != "", err
 }
 
 func (req *Request) namedKey(l *limiter.Limit) (key.Key, error) {
@@ -149,12 +147,11 @@ func (req *Request) example(keys []string) string {
 }
 
 // HasAddressBlock reports whether the request's IP address is blocked although its bucket as a
-// whole is not. That can happen if the limit counts a whole network in one bucket. It is not a
-// method, because that would make it part of the public API.
-func HasAddressBlock(req *Request, l *limiter.Limit) bool {
+// whole is not. That can happen if the limit counts a whole network in one bucket.
+func (req *Request) HasAddressBlock(l *limiter.Limit) bool {
 	k, err := req.keyFor(l)
 	if err != nil && req.Keys != nil { // reads also accept a network in place of an address
 		_, k, _ = key.FromExplicit(l.KeySpec, valuesOf(l, req.Keys))
 	}
-	return limit.AddressBlock(l, &k).Blocked != ""
+	return l.AddressBlock(&k).Blocked != ""
 }

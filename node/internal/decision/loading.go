@@ -16,7 +16,7 @@ var ErrLoading = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.C
 // Decline replaces Service.Do on a node that is loading, and changes nothing. It returns
 // ErrLoading, except that it denies a take or a reservation of a strict limit as undecided, because
 // callers may fail open on an error.
-func Decline(s *Service, req *Request, res *Result) error {
+func (s *Service) Decline(req *Request, res *Result) error {
 	if !req.Op.takes() || !s.MayBeStrict(req) {
 		return ErrLoading
 	}
@@ -35,7 +35,7 @@ func Decline(s *Service, req *Request, res *Result) error {
 
 // DeclineAll is Decline for several prepared takes. If one is strict, all are undecided. It returns
 // the result of the whole.
-func DeclineAll(s *Service, parts []Result) (Result, error) {
+func (s *Service) DeclineAll(parts []Result) (Result, error) {
 	if all := Join(parts); !limiter.NeedsCoordinator(all.Asks()) {
 		return Result{}, ErrLoading
 	}

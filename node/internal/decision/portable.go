@@ -30,7 +30,7 @@ type Portable struct {
 }
 
 // Detach returns a request as a Portable. The request must have neither a Source nor Attributes.
-func Detach(req *Request) Portable {
+func (req *Request) Detach() Portable {
 	p := Portable{Reserves: req.Op == Reserve, Name: req.Name, Key: req.Key, Keys: slices.Clone(req.Keys), AnyParts: req.AnyParts, Cost: req.Cost,
 		HasCost: req.HasCost, Amounts: slices.Clone(req.Amounts), Missing: req.Missing, HasSize: req.HasSize, IdempotencyKey: req.IdempotencyKey, TTL: req.TTL}
 	if req.HasSize {

@@ -32,7 +32,7 @@ func (s *Service) Refund(req *Request, res *Result) error {
 	var current, ended []limiter.Ask
 	for _, a := range taken {
 		if req.Age > 0 && a.Limit.Sliding > 0 {
-			a.TakenAt = max(1, limiter.TimeOfTake(s.Limiter, a.Limit).Add(-req.Age).UnixMilli())
+			a.TakenAt = max(1, s.Limiter.TimeOfTake(a.Limit).Add(-req.Age).UnixMilli())
 		}
 		if req.Age > 0 && a.Limit.Window != crdt.NoWindow && takenAt.Before(a.Limit.Start()) {
 			ended = append(ended, a)

@@ -67,7 +67,7 @@ type resetState struct {
 
 // SkippedBalances returns the names of the prepaid balances whose usage the reset of a group has
 // not cleared.
-func SkippedBalances(res *Result) []string {
+func (res *Result) SkippedBalances() []string {
 	if res.resets == nil {
 		return nil
 	}

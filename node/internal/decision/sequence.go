@@ -66,7 +66,7 @@ func (s *Service) ChargeHere(req *Request, res *Result) {
 	for i := range asks {
 		switch a := &asks[i]; {
 		case a.IsChain():
-			limiter.ChargeChain(s.Limiter, a)
+			s.Limiter.ChargeChain(a)
 		case a.Exempt:
 		case isBan(a.Limit) && a.Cost > 0:
 			s.Limiter.ChargeBan(req.Set.Find(a.Limit.Name), a.Key, a.Cost, res.request)

@@ -85,7 +85,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		bucket, lossy, err := req.bucketFor(l)
 		if err != nil && !l.Shadow {
-			LogMissingKey(s, req, err)
+			s.LogMissingKey(req, err)
 			return err
 		}
 		res.reset(1)
@@ -106,7 +106,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 	}
 	if err := s.Prepare(req, res); err != nil {
-		LogMissingKey(s, req, err)
+		s.LogMissingKey(req, err)
 		return err
 	}
 	err := s.Execute(req, res)
@@ -195,7 +195,7 @@ func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.K
 	err := s.price(req, res, a)
 	a.Prepare(s.Limiter, k)
 	if a.Blocked {
-		res.noteBlock(cmp.Or(limit.AddressBlock(a.Limit, k), a.Limit.CustomerOf(k.Parts())))
+		res.noteBlock(cmp.Or(a.Limit.AddressBlock(k), a.Limit.CustomerOf(k.Parts())))
 	}
 	if a.Blocked && req.Op == Charge { // a block does not apply to charges, so it does not end an exemption
 		a.Exempt = a.Limit.ExemptsCustomer(k.Parts())
@@ -386,7 +386,7 @@ func (s *Service) Refresh(res *Result) {
 		if a.Chain.Summed {
 			limiter.ReadChain(s.Limiter, a)
 		} else {
-			limiter.WaitsOf(s.Limiter, a)
+			s.Limiter.WaitsOf(a)
 		}
 	}
 }

@@ -23,9 +23,8 @@ func (f *InForce) AppendChain(chain []*Limit, l *Limit) []*Limit {
 	return chain
 }
 
-// Preceding returns the names of the quotas whose setting `then` names l. It is for use within this
-// module.
-func Preceding(l *Limit) []string { return l.preceding }
+// Preceding returns the names of the quotas whose setting `then` names l.
+func (l *Limit) Preceding() []string { return l.preceding }
 
 func precedingByName(set *crdt.Set) map[string][]string {
 	preceding := map[string][]string{}

@@ -25,16 +25,15 @@ const (
 // EndOverrides adjusts a token bucket for the overrides of its key that have expired since the
 // bucket was last refilled. It refills the bucket at the override's rate up to the expiry, and then
 // forgives usage so that the change of capacity does not increase the debt. now is the current
-// reading of the bucket's refill clock. EndOverrides reports whether it forgave any usage. It is
-// for use within this module.
+// reading of the bucket's refill clock. EndOverrides reports whether it forgave any usage.
 func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
 	return l.endOverrides(key, b, now, false)
 }
 
 // EndNewOverrides is like EndOverrides, for a bucket that has already been adjusted for all
 // overrides under which it was used. It skips those, because a second adjustment would cancel the
-// debt that the first one kept. It is for use within this module.
-func EndNewOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
+// debt that the first one kept.
+func (l *Limit) EndNewOverrides(key string, b *crdt.Bucket) (forgave bool) {
 	return l.endOverrides(key, b, l.Reading(), true)
 }
 
@@ -57,7 +56,7 @@ func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapt
 		was := base.with(l.overrideAt(parts, end-1), topUps{})
 		next := base.with(l.overrideAt(parts, end), topUps{})
 		b.Advance(&was.Definition, at)
-		forgave = CarryDebt(next, b, was.Capacity) || forgave
+		forgave = next.CarryDebt(b, was.Capacity) || forgave
 		b.Advance(&next.Definition, min(now, at+2*margin)) // move b.Mark past the margin, so that the bucket is not adjusted again
 	}
 	return forgave
@@ -93,12 +92,10 @@ func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.In
 }
 
 // Expires reports whether the limit's capacity and rate come from an override that has an expiry.
-// It is for use within this module.
 func (l *Limit) Expires() bool { return l.expires }
 
 // AfterOverride returns when the override that applies to a key expires, and the variant of the
-// limit that applies from then on. next is nil if the key has no expiring override. It is for use
-// within this module.
+// limit that applies from then on. next is nil if the key has no expiring override.
 func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 	if !l.expires {
 		return end, nil

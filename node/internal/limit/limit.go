@@ -45,7 +45,7 @@ type Limit struct {
 	plans        *byPlan       // the limit's variant for each plan; nil if the Registry has no Customers
 	sizes        *sizes        // the variants for caller-supplied sizes; nil unless callers size the limit
 	Index        int           // index of the limit's counters; fixed for a name for the life of the process
-	Series       uint32        // identifies the limit's buckets in this process; for use within this module
+	Series       uint32        // identifies the limit's buckets in this process
 	Unlimited    bool          // the limit counts usage but denies nothing; Capacity is crdt.MaxCapacity
 	expires      bool          // the capacity and rate come from an override that has an expiry
 	interpolates bool          // see bridgeTicks
@@ -60,7 +60,7 @@ type Limit struct {
 	crdt.Definition
 	hash    uint64   // hash of Name, used by Segment
 	Keys    []string // the names of the key's parts, such as org and user
-	KeySpec key.Spec // the parsed Key, for use within this module
+	KeySpec key.Spec // the parsed Key
 	Places  []string // the source of each key part in a request, such as header=X-Org
 	AsGiven bool     // keys in URL paths are used verbatim, without normalization
 	span             // the current window, if the limit is a quota
@@ -96,7 +96,7 @@ func (l *Limit) Reading() crdt.Instant {
 //go:noinline
 func (l *Limit) interpolate() crdt.Instant { return l.clock.Interpolate(l.Policy) }
 
-// LastTick is like Reading, but changes only when the clock ticks. It is for use within this module.
+// LastTick is like Reading, but changes only when the clock ticks.
 func (l *Limit) LastTick() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
 // Plain reports whether a take of this cost can use the fast path, because it depends only on its
@@ -129,8 +129,7 @@ func (l *Limit) refillsPer() time.Duration {
 	return l.Sliding
 }
 
-// LargestCapacity returns the largest capacity that a plan or an override may set. It is for use
-// within this module.
+// LargestCapacity returns the largest capacity that a plan or an override may set.
 func (l *Limit) LargestCapacity() crdt.Milli {
 	return min(l.Definition.LargestCapacity(), l.Quota().MaxCapacity())
 }
@@ -215,12 +214,12 @@ const LossKey = "\xff\xff\xff"
 
 // IsSingleUse reports whether l is a quota of one token, such as a one-time offer. A key that loses
 // its bucket would get all of it again.
-func IsSingleUse(l *Limit) bool {
+func (l *Limit) IsSingleUse() bool {
 	return l.Window != crdt.NoWindow && l.Default().Capacity == crdt.Token
 }
 
 // DeniesNewKeys reports whether a limit without room denies new keys, instead of serving them from
 // overflow buckets.
-func DeniesNewKeys(l *Limit) bool {
-	return l.Strict || IsSingleUse(l) && !l.Shadow && l.CountWhen == nil
+func (l *Limit) DeniesNewKeys() bool {
+	return l.Strict || l.IsSingleUse() && !l.Shadow && l.CountWhen == nil
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/settings/counter"
 )
@@ -22,8 +21,7 @@ func IsLocksName(name string) bool { return strings.Contains(name, counter.Locks
 func (l *Limit) HasTooManySteps() bool { return l.keepsSteps && l.Held.Load() > int64(l.MaxBuckets)/2 }
 
 // AsOf is like l.For, but ignores the plans, overrides and top-ups that were written at or after a
-// time. It cannot see the values that those have replaced. l must not be caller-sized. It is for
-// use within this module.
+// time. It cannot see the values that those have replaced. l must not be caller-sized.
 func AsOf(l *Limit, key string, at crdt.Stamp) *Limit {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return l.Default()
@@ -44,7 +42,7 @@ func AsOf(l *Limit, key string, at crdt.Stamp) *Limit {
 		}
 	}
 	var bought topUps
-	for _, g := range plan.GrantsOf(customers, l.Name, key) {
+	for _, g := range customers.GrantsOf(l.Name, key) {
 		if l.Window != crdt.NoWindow && g.Window == l.First && g.At < at {
 			bought.granted += g.Counts()
 		}

@@ -140,8 +140,8 @@ func (l *Limit) largerBlock(own clientSize, value string) crdt.Customer {
 }
 
 // AddressBlock returns the block that covers a request's address but not its whole bucket, or the
-// zero value if there is none. It is for use within this module.
-func AddressBlock(l *Limit, k *key.Key) (c crdt.Customer) {
+// zero value if there is none.
+func (l *Limit) AddressBlock(k *key.Key) (c crdt.Customer) {
 	for i, value := range k.Parts() {
 		given := key.Given(k, i)
 		if given == "" || c.Blocked != "" || l.PlanChanges() == 0 {

@@ -305,8 +305,8 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 
 // CarryDebt adjusts a token bucket whose capacity has changed from former to that of l. It forgives
 // as much usage as is needed to keep the bucket's debt from growing, and reports whether it forgave
-// any. It is for use within this module.
-func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
+// any.
+func (l *Limit) CarryDebt(b *crdt.Bucket, former crdt.Milli) bool {
 	return carryDebt(l, b, former, b.HasCells() && former != l.Capacity)
 }
 

@@ -28,12 +28,10 @@ type Registry struct {
 	NewSlots func()
 
 	// SeriesOf returns the Series and the Counts of a new limit l. If l is a hidden lockout limit,
-	// owner is the limit that it belongs to, and otherwise nil. SeriesOf may be nil, and is for use
-	// within this module.
+	// owner is the limit that it belongs to, and otherwise nil. SeriesOf may be nil.
 	SeriesOf func(l, owner *Limit) (uint32, *Counts)
 
-	// Shares holds the shares of the node's previous run, as ShareOf has returned them. It is for
-	// use within this module.
+	// Shares holds the shares of the node's previous run, as ShareOf has returned them.
 	Shares map[string]float64
 
 	preceding map[string][]string // see Preceding; of the set that is being built

@@ -48,8 +48,8 @@ func (c *stepClock) name() string {
 }
 
 // SaveSteps encodes the anchors of all short windows of this run for RestoreSteps. It returns nil
-// if there were none. It is for use within this module.
-func SaveSteps(f *InForce) json.RawMessage {
+// if there were none.
+func (f *InForce) SaveSteps() json.RawMessage {
 	if len(f.steps) == 0 {
 		return nil
 	}
@@ -63,8 +63,7 @@ func SaveSteps(f *InForce) json.RawMessage {
 	return saved
 }
 
-// RestoreSteps loads the anchors that SaveSteps encoded in the node's previous run. It is for use
-// within this module.
+// RestoreSteps loads the anchors that SaveSteps encoded in the node's previous run.
 func RestoreSteps(f *InForce, saved json.RawMessage) {
 	var anchors map[string]stepAnchor
 	if json.Unmarshal(saved, &anchors) != nil {
@@ -82,8 +81,8 @@ func RestoreSteps(f *InForce, saved json.RawMessage) {
 // InferStep derives the stepAnchor of a short window from a stored bucket, for when RestoreSteps
 // has none, as on a new disk or after an upgrade. The parameter mark is the step up to which the
 // bucket was refilled (Bucket.Mark). The parameters stored and readings are the wall-clock time and
-// the refill-clock readings at which the bucket was stored. InferStep is for use within this module.
-func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Readings) {
+// the refill-clock readings at which the bucket was stored.
+func (l *Limit) InferStep(mark crdt.Instant, stored time.Time, readings crdt.Readings) {
 	c := l.step
 	if c == nil {
 		return
@@ -106,8 +105,8 @@ func InferStep(l *Limit, mark crdt.Instant, stored time.Time, readings crdt.Read
 
 // ResumeSteps advances each step clock by the windows that have started since the node's previous
 // run. Call it on every tick once the node knows the time, its stored buckets and its peers'
-// clocks. It is for use within this module.
-func ResumeSteps(f *InForce, now time.Time) {
+// clocks.
+func (f *InForce) ResumeSteps(now time.Time) {
 	for _, c := range f.steps {
 		c.resume(now)
 	}

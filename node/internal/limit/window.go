@@ -128,14 +128,14 @@ func (l *Limit) setWindow(now time.Time, a *refill.Authority, kept map[string]fl
 	if !l.start.Equal(before) {
 		l.spendable = 0
 	}
-	window, share := ShareOf(l)
+	window, share := l.ShareOf()
 	l.spendable = max(share, a.Speeds[l.Policy], kept[window])
 	l.Withheld = l.withheld()
 }
 
 // ShareOf returns the fraction of a quota that this node may spend, and a name for its current
-// window that is the same after a restart. It is for use within this module.
-func ShareOf(l *Limit) (window string, share float64) {
+// window that is the same after a restart.
+func (l *Limit) ShareOf() (window string, share float64) {
 	return fmt.Sprintf("%s %v %d %d", l.Name, l.Policy, l.start.Unix(), l.end.Unix()), l.spendable
 }
 

@@ -25,11 +25,10 @@ func (n *Limiter) Buckets() *Buckets {
 }
 
 // SlidingBuckets returns the buckets of sliding windows as a separate collection for the persistent
-// stores. Gossip does not use it, and sends these buckets together with all others. It is for use
-// within this module.
-func SlidingBuckets(n *Limiter) *Buckets {
+// stores. Gossip does not use it, and sends these buckets together with all others.
+func (n *Limiter) SlidingBuckets() *Buckets {
 	b := n.Buckets()
-	store.SelectCells(&b.Collection)
+	b.Collection.SelectCells()
 	return b
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Chain holds the additional results of an Ask whose limit starts a spending chain. The Level and
 // the waits of such an Ask describe the whole chain. The arrays have one element per quota, in the
-// order of limit.InForce.AppendChain. It is for use within this module.
+// order of limit.InForce.AppendChain.
 type Chain struct {
 	Spent              [crdt.MaxChain]int64 // the tokens taken from each quota
 	Former             *api.Spent           // for a retry or a refund: the shares of quotas that a config edit has removed from the chain
@@ -208,8 +208,7 @@ func (n *Limiter) gather(a *Ask, c *drawnChain, parts []Ask, taken bool) {
 	n.conclude(a, &c.balances)
 }
 
-// ReadChain sets the level, the sums and the waits of an ask from its chain. It is for use within
-// this module.
+// ReadChain sets the level, the sums and the waits of an ask from its chain.
 func ReadChain(n *Limiter, a *Ask) {
 	c := n.readBalances(a)
 	n.conclude(a, &c)
@@ -273,7 +272,6 @@ func (a *Ask) noteChainWarning() {
 func renews(l *Limit) bool { return l.Window != crdt.Lifetime && l.Base() > 0 }
 
 // ChargeReachesStrict reports whether the charge of an ask would reach a strict quota of its chain.
-// It is for use within this module.
 func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 	if !a.IsChain() {
 		return false
@@ -284,8 +282,8 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 }
 
 // ChargeChain splits an ask's cost over its spending chain, and charges the shares to this node's
-// buckets. It is for use within this module.
-func ChargeChain(n *Limiter, a *Ask) {
+// buckets.
+func (n *Limiter) ChargeChain(a *Ask) {
 	if n.needsLock(a) {
 		n.estimates.Lock()
 		defer n.estimates.Unlock()
@@ -318,9 +316,8 @@ func (n *Limiter) predictChain(a *Ask) {
 	}
 }
 
-// AppendFollowers appends an ask for each later quota of the chains in asks. It is for use within
-// this module.
-func AppendFollowers(n *Limiter, dst, asks []Ask) []Ask {
+// AppendFollowers appends an ask for each later quota of the chains in asks.
+func (n *Limiter) AppendFollowers(dst, asks []Ask) []Ask {
 	for i := range asks {
 		if a := &asks[i]; a.IsChain() {
 			for _, l := range n.InForce().AppendChain(make([]*Limit, 0, crdt.MaxChain), a.Limit)[1:] {

@@ -2,7 +2,6 @@ package limiter
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // An estimate that no longer fits into its quota will be paid by later ones, so it holds room
@@ -18,7 +17,7 @@ func (n *Limiter) earlierMayHold(l *Limit, key string) bool {
 	if n.estimates == nil {
 		return false
 	}
-	for _, name := range limit.Preceding(l) {
+	for _, name := range l.Preceding() {
 		q := n.Find(name)
 		if q != nil && (n.estimates.MayPassOn(q, key) || n.earlierMayHold(q, key)) {
 			return true
@@ -60,7 +59,7 @@ func (a *Ask) reportHeldRoom() {
 // excessBefore returns what the preceding quotas pass on to l. The asks in paid belong to the same
 // request, and are paid first. This function and the following ones need the lock of the estimates.
 func (n *Limiter) excessBefore(l *Limit, key string, paid []Ask) (sum excess) {
-	for _, name := range limit.Preceding(l) {
+	for _, name := range l.Preceding() {
 		q := n.Find(name)
 		if q == nil {
 			continue

@@ -115,7 +115,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64) (charged crdt.Milli, 
 	r := l.Reading()
 	amount := crdt.Milli(more) * crdt.Token
 	mode := store.Create
-	if limit.DeniesNewKeys(l) { // it has no overflow buckets to fall back on
+	if l.DeniesNewKeys() { // it has no overflow buckets to fall back on
 		mode = store.Admit
 	}
 	b := n.store.Open(l, key, mode)

@@ -7,7 +7,7 @@ import (
 
 // LogDenials adds the result of a take or a reservation to the denial log: one denial if it was
 // denied, and one for each limit in shadow mode that would have denied it. Only the node that
-// responds calls it, once. It is for use within this module.
+// responds calls it, once.
 func LogDenials(n *Limiter, asks []Ask, request func(ask int) denials.Request) {
 	tightest := Tightest(asks)
 	for i := range asks {

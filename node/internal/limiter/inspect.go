@@ -52,7 +52,7 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 
 // Predict returns the decision that a take of one token would get from b, a bucket that was just
 // read. It takes no tokens, updates no counters, and starts no lockout. The result's RetryAfter has
-// no random part. It is for use within this module.
+// no random part.
 func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	l := b.Limit
 	a := Ask{Key: key, Decision: Decision{Limit: l, Cost: 1, Level: b.Level, Blocked: l.Blocked(key) != nil}}

@@ -167,8 +167,8 @@ func (n *Limiter) Force(limits []crdt.Definition, version uint64, discard ...str
 	return n.limits.Replace(limits, version, true, discard...)
 }
 
-// AgreementOf returns the part of a limiter that chooses its limits. It is for use within this module.
-func AgreementOf(n *Limiter) *agreement.Agreement { return n.limits }
+// Agreement returns the part of a limiter that chooses its limits.
+func (n *Limiter) Agreement() *agreement.Agreement { return n.limits }
 
 // CannotObey says why this node does not apply the newest limits that it has heard of; nil: it does.
 func (n *Limiter) CannotObey() error { return n.limits.Err() }

@@ -39,9 +39,8 @@ func (n *Limiter) IdleGrantees(l *Limit) []string {
 	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool { return n.has(l, key) })
 }
 
-// IdleLockouts returns the keys that have a lockout record for l, but no bucket in l itself. It is
-// a function because node.Node would promote a method into its public API.
-func IdleLockouts(n *Limiter, l *Limit) []string {
+// IdleLockouts returns the keys that have a lockout record for l, but no bucket in l itself.
+func (n *Limiter) IdleLockouts(l *Limit) []string {
 	if l.Locks == nil || !l.IsPresent() {
 		return nil
 	}
@@ -69,8 +68,8 @@ func (n *Limiter) HasBucket(key, value string) bool {
 
 // EachHiddenCustomer calls visit with the values of a key name that HasBucket cannot look up: those
 // in the buckets of limits with several parts or caller-supplied sizes, and in lockouts. It reads
-// all these buckets. It is a function because node.Node would promote a method into its public API.
-func EachHiddenCustomer(n *Limiter, name string, visit func(value string)) {
+// all these buckets.
+func (n *Limiter) EachHiddenCustomer(name string, visit func(value string)) {
 	for _, l := range n.store.InForce().All {
 		at := slices.IndexFunc(l.Keys, func(other string) bool { return strings.EqualFold(other, name) })
 		if at < 0 {
@@ -105,6 +104,5 @@ func (n *Limiter) KnowsCustomer(key, value string) bool {
 }
 
 // LacksKeys reports whether BucketKeys misses usage of a quota's window, because it was evicted or
-// is in overflow buckets. It is a function because node.Node would promote a method into its public
-// API.
+// is in overflow buckets.
 func LacksKeys(n *Limiter, l *Limit) bool { return n.store.LacksKeys(l) }

@@ -60,7 +60,7 @@ func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 
 // Exact is a refund or charge of a quota that another node may duplicate, such as the settlement of
 // a reservation. It is applied in full, so that a duplicate can be corrected exactly. Its times are
-// Unix milliseconds. It is for use within this module.
+// Unix milliseconds.
 type Exact struct {
 	Limit   *Limit
 	Key     string
@@ -110,8 +110,7 @@ func (e Exact) Apply(n *Limiter) bool {
 }
 
 // NoteCredit records a credit in a key's quota bucket. Refunds of anything that the key has taken
-// so far can then no longer make the usage negative (see Exact.Apply). It is for use within this
-// module.
+// so far can then no longer make the usage negative (see Exact.Apply).
 func NoteCredit(n *Limiter, l *Limit, key string) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
@@ -129,8 +128,8 @@ func (n *Limiter) noteCredit(b *store.Handle) {
 // settled usage. The parameter window is the first generation of that bucket, and takenAt is as in
 // Refunds. A generation identifies a window only by the minute in which it starts, so the function
 // holds selects among such windows by their starting second. If that function is nil, any window
-// matches. AdjustAsideIf is for use within this module.
-func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64, holds func(second int) bool) {
+// matches.
+func (n *Limiter) AdjustAsideIf(e *crdt.Estimate, window uint32, takenAt, tokens int64, holds func(second int) bool) {
 	b := n.store.OpenAside(e.Limit, window, e.Key, holds)
 	l := n.Find(e.Limit)
 	if b.Bucket == nil && l != nil && window != 0 {
@@ -149,8 +148,7 @@ func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens 
 const longestWindow = 3650 * 24 * time.Hour
 
 // AdjustAsideTokenBucket is like AdjustAsideIf for a token bucket that uses the given refill clock.
-// It is for use within this module.
-func AdjustAsideTokenBucket(n *Limiter, e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
+func (n *Limiter) AdjustAsideTokenBucket(e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
 	b := n.store.OpenAsideTokenBucket(e.Limit, clock, e.Key)
 	defer b.Close()
 	d := new(crdt.Definition)

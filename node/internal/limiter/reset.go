@@ -21,12 +21,11 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 			n.reset(other, other.SizedKey(l.Shown(key)))
 		}
 	}
-	ResetLockout(n, l, key)
+	n.ResetLockout(l, key)
 }
 
 // IsPrepaid is api.Used.IsPrepaid for a bucket. A reset is rejected by it where it arrives, and
-// checks it again where it is applied, because the usage may be higher there. It is for use within
-// this module.
+// checks it again where it is applied, because the usage may be higher there.
 func IsPrepaid(b *Bucket) bool {
 	if b.Limit.Window != crdt.Lifetime {
 		return false
@@ -37,9 +36,8 @@ func IsPrepaid(b *Bucket) bool {
 	return u.IsPrepaid()
 }
 
-// ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage. It is
-// for use within this module.
-func ResetLockout(n *Limiter, l *Limit, key string) {
+// ResetLockout clears a key's lockout and its count of earlier lockouts, but keeps its usage.
+func (n *Limiter) ResetLockout(l *Limit, key string) {
 	n.store.DropLockoutAside(l, l.Shown(key))
 	n.endLockout(l, key, true)
 }

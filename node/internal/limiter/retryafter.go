@@ -156,7 +156,7 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	}
 	b := crdt.Bucket{Filled: -n.usedAt(d, key, left)}
 	if l.Window == crdt.NoWindow { // the expiry of an override must not put a token bucket into debt
-		limit.CarryDebt(next, &b, l.Capacity)
+		next.CarryDebt(&b, l.Capacity)
 	}
 	then := Decision{Limit: next, Cost: d.Cost, Level: next.Effective() - next.Withheld - b.Used()}
 	refilled := n.refillTime(l, left)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // batchCoordinator is a Coordinator that can send several takes at once.
@@ -20,7 +19,7 @@ type batchCoordinator interface {
 
 // DrawEach is like calling Draw for each take in order, and stores in each take's bool whether it
 // was allowed. In total it waits for the coordinator no longer than a single Draw may, and normally
-// for only one round trip. It is for use within this module.
+// for only one round trip.
 //
 // Takes that need the coordinator are queued and sent together. An ordinary (non-strict) take may
 // overtake them only if it shares no bucket with them. Otherwise it joins the queue, and is decided
@@ -95,7 +94,7 @@ func (q *takeQueue) localBuckets(asks []Ask) iter.Seq[bucketName] {
 	return func(yield func(bucketName) bool) {
 		for i := range asks {
 			a := &asks[i]
-			isInChain := a.Limit.Then != "" || len(limit.Preceding(a.Limit)) > 0
+			isInChain := a.Limit.Then != "" || len(a.Limit.Preceding()) > 0
 			if !isInChain && (a.Exempt || NeedsCoordinator(asks[i:i+1])) {
 				continue
 			}

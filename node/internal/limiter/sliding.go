@@ -11,11 +11,11 @@ import (
 
 // The level of a token bucket says how long a request has to wait. For a sliding window, that
 // depends on when the takes were made, so the functions in this file read the bucket again. Their
-// callers hold no lock. The exported ones are for use within this module.
+// callers hold no lock.
 
 // WaitsOf is like Limiter.Waits, but uses the ask's key to compute exact waits for a sliding window
 // too.
-func WaitsOf(n *Limiter, a *Ask) { n.waitsOf(&a.Decision, a.Key) }
+func (n *Limiter) WaitsOf(a *Ask) { n.waitsOf(&a.Decision, a.Key) }
 
 func (n *Limiter) waitsOf(d *Decision, key string) {
 	n.Waits(d)
@@ -50,14 +50,14 @@ func (n *Limiter) waitForEarlierAsks(a *Ask, earlier []Ask) {
 		}
 	}
 	if tokens > 0 {
-		a.RetryAfter = max(a.RetryAfter, SlidingWait(n, a.Limit, a.Key, tokens+max(1, a.Cost)))
+		a.RetryAfter = max(a.RetryAfter, n.SlidingWait(a.Limit, a.Key, tokens+max(1, a.Cost)))
 	}
 }
 
 // SlidingWait returns how long it takes until a sliding window has had room for the given number of
 // tokens. A number above the capacity stands for several takes in a row, and the result is then the
 // wait for the last of them.
-func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {
+func (n *Limiter) SlidingWait(l *Limit, key string, tokens int64) time.Duration {
 	fits, _ := n.store.SlidingWaits(l, key, crdt.Milli(tokens)*crdt.Token)
 	return n.withMargin(l, fits)
 }
@@ -102,7 +102,7 @@ func refundTake(b *store.Handle, amount crdt.Milli, takenAt int64) crdt.Milli {
 
 // TimeOfTake returns the time that a take from a limit would have now. For a sliding window, that
 // is more precise than Limiter.Now.
-func TimeOfTake(n *Limiter, l *Limit) time.Time {
+func (n *Limiter) TimeOfTake(l *Limit) time.Time {
 	if l.Sliding == 0 {
 		return n.Now()
 	}

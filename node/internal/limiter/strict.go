@@ -29,8 +29,7 @@ const (
 	OpRenew  // renew the reservation ID for TTL; the Cost of each ask is the usage of one limit
 )
 
-// Repeat says whether the coordinator had already seen an operation's idempotency key. It is for
-// use within this module.
+// Repeat says whether the coordinator had already seen an operation's idempotency key.
 type Repeat uint8
 
 // The values of Repeat are part of the wire format.
@@ -111,8 +110,7 @@ func (n *Limiter) sumExemptChains(asks []Ask) {
 	}
 }
 
-// Forward has the coordinator carry out an operation, and reports whether it was decided. It is for
-// use within this module.
+// Forward has the coordinator carry out an operation, and reports whether it was decided.
 func Forward(n *Limiter, op *Operation) bool { return n.forward(op, op.Asks) }
 
 // Coordinate asks the coordinator to decide a take or a reservation, and stores the result in op

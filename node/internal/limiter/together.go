@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/store"
 )
@@ -14,10 +13,9 @@ type Ask struct {
 	Key    string
 	Report bool // it accompanies a report of usage, and starts no lockout
 	// TakenAt is the time of the take that a refund to a sliding window gives back, in Unix milliseconds; 0: the newest takes.
-	// It is for use within this module.
 	TakenAt int64
 	// Deadline ends the wait for the coordinator early, unless it is zero. The asks of one operation
-	// have the same. It is for use within this module.
+	// have the same.
 	Deadline time.Time
 	Decision
 	Chain     Chain
@@ -26,11 +24,10 @@ type Ask struct {
 }
 
 // Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
-// sets Blocked, Exempt and TooLarge. The fast path skips it. It is for use within
-// this module.
+// sets Blocked, Exempt and TooLarge. The fast path skips it.
 func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts())
-	a.Blocked = a.Blocked || limit.AddressBlock(a.Limit, k).Blocked != ""
+	a.Blocked = a.Blocked || a.Limit.AddressBlock(k).Blocked != ""
 	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts())
 	cost := max(1, a.Cost)
 	hasNoCost := a.Limit.InFlight || a.Limit.CountWhen != nil

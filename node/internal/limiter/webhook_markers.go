@@ -44,7 +44,7 @@ func (n *Limiter) Mark(l *Limit, key string, resetAt int64, m crdt.Marker, value
 }
 
 // StartEpoch clears the record of delivered webhook events in a key's quota bucket, so that every
-// threshold can cause an event again. It is for use within this module.
+// threshold can cause an event again.
 func StartEpoch(n *Limiter, l *Limit, key string) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()

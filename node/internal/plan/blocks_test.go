@@ -88,7 +88,7 @@ func TestOlderCopiesDoNotReviveABlockThatHasEnded(t *testing.T) {
 	replicatest.Sync(t, a.Replica, b.Replica)
 	permanent.Restore(t, replica.NewSegments(b.config), clock, b.now)
 	for _, n := range []*node{a, b, older} {
-		if err := LoadLegacy(n.Customers, legacy.Bytes()); err != nil {
+		if err := n.Customers.LoadLegacy(legacy.Bytes()); err != nil {
 			t.Fatal(err)
 		}
 		if got := n.Of("ip", "x").Blocked; got != (n == a) || n.log.Len() > 0 {

@@ -74,8 +74,8 @@ func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
 
 // AccountBatch encodes the accounts and erasures of the first customers in whos as a batch of
 // Records, and returns how many it covers: as many as fit into max bytes, but at least one. The
-// batch is nil if they have no records. It is for use within this module.
-func AccountBatch(c *Customers, whos []ledger.Who, max int) (batch []byte, covered int) {
+// batch is nil if they have no records.
+func (c *Customers) AccountBatch(whos []ledger.Who, max int) (batch []byte, covered int) {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	var p ledger.Packer

@@ -25,7 +25,7 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt
 }
 
 // Erase is like Customers.Erase, but copies the tombstones from a template, and fills in their
-// fields Who and Steady. It is for use within this module.
+// fields Who and Steady.
 func Erase(c *Customers, key string, values []string, template ledger.Erasure) (all []ledger.Erasure) {
 	at := template.At
 	c.table.Lock()
@@ -96,12 +96,12 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	c.hasErased.Store(true)
 	c.erasureCount.Add(1)
 	c.note(e.segment())
-	RequestPurge(c)
+	c.RequestPurge()
 	return itemOf(erasureItem, c.erasures.rows[in.Who]), true
 }
 
-// RequestPurge signals NewErasure if c holds any erasure tombstone. It is for use within this module.
-func RequestPurge(c *Customers) {
+// RequestPurge signals NewErasure if c holds any erasure tombstone.
+func (c *Customers) RequestPurge() {
 	if !c.HasErased() {
 		return
 	}
@@ -152,8 +152,8 @@ func (c *Customers) Erasure(key, value string) ledger.Erasure {
 	return ledger.Erasure{}
 }
 
-// ErasureByTag is Customers.Erasure for a ledger.Who.Tag. It is for use within this module.
-func ErasureByTag(c *Customers, tag uint64) ledger.Erasure {
+// ErasureByTag is Customers.Erasure for a ledger.Who.Tag.
+func (c *Customers) ErasureByTag(tag uint64) ledger.Erasure {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	if e := c.byTag[tag]; e != nil {
@@ -205,8 +205,8 @@ func (c *Customers) Purge(keysOf func(limit string) []string) {
 
 // SetRenames sets the function that decides whether an erasure under the present name of a key part
 // covers a grant that was made under another name. Without it, every such erasure does. isRename
-// must not call c. SetRenames is for use within this module.
-func SetRenames(c *Customers, isRename func(g *ledger.Grant, part int, erasedIn ledger.Sources) bool) {
+// must not call c.
+func (c *Customers) SetRenames(isRename func(g *ledger.Grant, part int, erasedIn ledger.Sources) bool) {
 	c.table.Lock()
 	defer c.table.Unlock()
 	c.isRename = isRename

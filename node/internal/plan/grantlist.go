@@ -29,9 +29,8 @@ func (l grantLists) remove(g *grant) {
 	}
 }
 
-// GrantsOf returns the grants of a bucket in all windows, in no order. It is for use within this
-// module.
-func GrantsOf(c *Customers, limit, key string) (all []ledger.Grant) {
+// GrantsOf returns the grants of a bucket in all windows, in no order.
+func (c *Customers) GrantsOf(limit, key string) (all []ledger.Grant) {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	for g := c.grantsOf[[2]string{limit, key}]; g != nil; g = g.next {

@@ -49,7 +49,7 @@ func (c *Customers) Granted(limit, key string, window uint32) crdt.Milli {
 	return min(max(0, c.granted[grantedTo{limit, key, window}]), maxGranted)
 }
 
-// Revoked is like Granted, but sums the revoked grants. It is for use within this module.
+// Revoked is like Granted, but sums the revoked grants.
 func Revoked(c *Customers, limit, key string, window uint32) crdt.Milli {
 	c.table.RLock()
 	defer c.table.RUnlock()
@@ -57,8 +57,8 @@ func Revoked(c *Customers, limit, key string, window uint32) crdt.Milli {
 }
 
 // EachGranted calls visit for each bucket that has grants, and releases the lock after every 256.
-// visit must not call c. It is for use within this module.
-func EachGranted(c *Customers, visit func(limit, key string, window uint32)) {
+// visit must not call c.
+func (c *Customers) EachGranted(visit func(limit, key string, window uint32)) {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	visited := 0
@@ -97,8 +97,8 @@ func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 }
 
 // GrantBatch encodes a grant (a top-up) as a batch of Records. It returns nil if the grant is
-// unknown. It is for use within this module.
-func GrantBatch(c *Customers, name ledger.GrantName) []byte {
+// unknown.
+func (c *Customers) GrantBatch(name ledger.GrantName) []byte {
 	c.table.RLock()
 	defer c.table.RUnlock()
 	var p ledger.Packer
@@ -139,8 +139,7 @@ func (c *Customers) WriteGrant(g *ledger.Grant) error {
 }
 
 // StageGrant returns the batch of Records that has the effect of WriteGrant, and changes nothing.
-// It is for use within this module.
-func StageGrant(c *Customers, g *ledger.Grant) ([]byte, error) {
+func (c *Customers) StageGrant(g *ledger.Grant) ([]byte, error) {
 	now := crdt.StampAt(c.Now())
 	c.table.RLock()
 	defer c.table.RUnlock()

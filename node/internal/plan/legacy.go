@@ -6,8 +6,8 @@ import (
 )
 
 // LoadLegacy merges a stored batch of plans and blocks in the legacy format (see crdt.Customer), and
-// marks the changed accounts to be sent to peers. It is for use within this module.
-func LoadLegacy(c *Customers, batch []byte) error {
+// marks the changed accounts to be sent to peers.
+func (c *Customers) LoadLegacy(batch []byte) error {
 	return crdt.EachCustomer(batch, func(in crdt.Customer) {
 		a := ledger.FromLegacy(in)
 		c.merge(&a, c.touch)

@@ -56,8 +56,7 @@ func (c *Customers) NetworkBlock(name, value string) crdt.Customer {
 }
 
 // BlockedLengths returns the shortest and the longest prefix length among the blocked addresses and
-// networks of a key in one address family, or zeros if there are none. It takes no lock, and is for
-// use within this module.
+// networks of a key in one address family, or zeros if there are none. It takes no lock.
 func (c *Customers) BlockedLengths(name string, isIPv6 bool) (shortest, longest int) {
 	all := c.lengths.Load()
 	if all == nil {
@@ -73,7 +72,7 @@ func (c *Customers) BlockedLengths(name string, isIPv6 bool) (shortest, longest 
 
 // SmallestBlock is like NetworkBlock, but considers all blocks of addresses and networks that the
 // function applies accepts. That function receives the block's prefix length and its
-// ledger.Terms.Network, and must not call c. SmallestBlock is for use within this module.
+// ledger.Terms.Network, and must not call c.
 func (c *Customers) SmallestBlock(name string, client netip.Prefix, applies func(bits int, isNetwork bool) bool) crdt.Customer {
 	c.table.RLock()
 	defer c.table.RUnlock()

@@ -58,7 +58,7 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 // packet would take quadratic time.
 func longestRun(room int) int { return 16 + max(0, room)/8 }
 
-// Versioned is a Collection with items that only some versions can read. It is for use within this module.
+// Versioned is a Collection with items that only some versions can read.
 type Versioned interface {
 	// PackFor is Pack for a peer of a gossip.Version. Items that the peer cannot read take no room.
 	PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int)

@@ -285,7 +285,7 @@ func (r *Reservations) credit(rec *reservation, a *limiter.Ask) {
 func (r *Reservations) adjustAside(rec *reservation, more int64) {
 	e := &crdt.Estimate{Limit: rec.Limit, Key: rec.bucketKey()}
 	if clock, ok := rec.source().refillClock(); ok {
-		limiter.AdjustAsideTokenBucket(r.Takes, e, clock, rec.TakenAt(), more)
+		r.Takes.AdjustAsideTokenBucket(e, clock, rec.TakenAt(), more)
 		return
 	}
 	window, takenAt := r.windowOf(rec), time.UnixMilli(rec.TakenAt())
@@ -297,7 +297,7 @@ func (r *Reservations) adjustAside(rec *reservation, more int64) {
 			elsewhere[second] = sibling && !merged
 		}
 	}
-	limiter.AdjustAsideIf(r.Takes, e, window, rec.TakenAt(), more, func(second int) bool { return !elsewhere[second%len(elsewhere)] })
+	r.Takes.AdjustAsideIf(e, window, rec.TakenAt(), more, func(second int) bool { return !elsewhere[second%len(elsewhere)] })
 }
 
 // lastChance is the Unix second until which a reservation waits for a missing limit, which this node may be yet to learn of. It leaves time to

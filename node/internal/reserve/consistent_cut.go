@@ -12,7 +12,7 @@ import (
 
 // Cut keeps the records and the buckets of a backup or a snapshot consistent while requests go on.
 // All records are saved first. Then each bucket is copied under the lock of the Reservations,
-// together with those of its records that have changed since. It is for use within this module.
+// together with those of its records that have changed since.
 type Cut struct {
 	r       *Reservations
 	size    int                          // maximum bytes in a batch
@@ -23,7 +23,7 @@ type Cut struct {
 
 // BeginCut starts to track changes of records. size is the maximum number of bytes in a batch. The
 // caller must call End.
-func BeginCut(r *Reservations, size int) *Cut {
+func (r *Reservations) BeginCut(size int) *Cut {
 	c := &Cut{r: r, size: size, changed: map[bucketName]map[Part]bool{}}
 	c.Lock()
 	defer c.Unlock()

@@ -68,7 +68,7 @@ func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	least := now * 1000
 	editedAt := r.editedAt()
 	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window needs the exact time to find the take for a refund
-		least = max(least, editedAt+1, limiter.TimeOfTake(r.Takes, l).UnixMilli())
+		least = max(least, editedAt+1, r.Takes.TimeOfTake(l).UnixMilli())
 	}
 	return r.Takes.EstimateTime(l, key, least)
 }

@@ -17,7 +17,7 @@ import (
 // executed as another attempt. When a node has both attempts, it marks the earlier one as void, and
 // the node that is responsible for that attempt undoes it. For reservations, see duplicates.go.
 
-// Keyed carries out requests with an idempotency key. It is for use within this module.
+// Keyed carries out requests with an idempotency key.
 type Keyed struct{ R *Reservations }
 
 var (
@@ -198,7 +198,7 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 			}
 		}
 		a.TooLarge = false
-		limiter.WaitsOf(r.Takes, a)
+		r.Takes.WaitsOf(a)
 		if rec := r.recordOf(op, a); rec != nil && rec.Request <= reservations.Charge {
 			a.Chain.Former = r.formerShares(rec)
 			if a.IsChain() {
@@ -278,7 +278,7 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 			used = 0
 		}
 		a.Cost = min(whole(used), crdt.MaxUsed)
-		limiter.ResetLockout(r.Takes, a.Limit, a.Key)
+		r.Takes.ResetLockout(a.Limit, a.Key)
 	case reservations.Reset:
 		a.Cost = min(whole(r.Takes.LookAt(a.Limit, a.Key).Used), crdt.MaxUsed)
 		r.Takes.ResetKey(a.Limit, a.Key)
@@ -302,7 +302,7 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 // has no debt and may have dropped a part of the cost.
 func (r *Reservations) charge(a *limiter.Ask) (paid int64) {
 	if a.IsChain() {
-		limiter.ChargeChain(r.locked, a)
+		r.locked.ChargeChain(a)
 		noteOverflow(a)
 		return a.Cost
 	}

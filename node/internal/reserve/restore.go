@@ -15,7 +15,7 @@ import (
 // charge or refund, so that a node has time to apply it.
 const restoreMargin = 10
 
-// Backup holds the records of a backup that is being restored. It is for use within this module.
+// Backup holds the records of a backup that is being restored.
 //
 // A record whose retention has ended cannot be merged, because this cluster may have applied and
 // forgotten it, and would apply it again. Instead, its pending refund is subtracted from the usage
@@ -48,13 +48,13 @@ type debt struct {
 
 // ReadBackup decodes batches that Save has made. A record may occur in several batches.
 func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
-	return ReadBackupWithBuckets(r, batches, nil)
+	return r.ReadBackupWithBuckets(batches, nil)
 }
 
 // ReadBackupWithBuckets is like ReadBackup, and also takes the backup's batches of buckets, by
 // which it divides the settlements of spending chains. The backup's plans and top-ups must have
 // been restored.
-func ReadBackupWithBuckets(r *Reservations, batches, buckets [][]byte) (*Backup, error) {
+func (r *Reservations) ReadBackupWithBuckets(batches, buckets [][]byte) (*Backup, error) {
 	b := &Backup{
 		r: r, batches: batches, owing: map[bucketName][]debt{}, decoded: map[Part]*debt{},
 		resets: map[Part]bool{}, joined: map[bucketName]bool{}, charges: map[bucketName]int64{},

@@ -123,7 +123,7 @@ func (r *Reservations) visitPlaces(places []uint32, visit func(at uint32)) {
 }
 
 func (s *StoredRecords) Copy(t delta.Track, family int, in func(store.Segment) bool, isDelta bool) store.RecordCopies {
-	c := &recordCopies{track: t, cut: BeginCut(s.r, 0), of: map[bucketName][]storedCopy{}}
+	c := &recordCopies{track: t, cut: s.r.BeginCut(0), of: map[bucketName][]storedCopy{}}
 	isWanted := func(g store.Segment) bool { return g.Family() == family && in(g) }
 	places, repeated := s.places(t, family, isDelta)
 	c.add(places, isWanted, false)

@@ -9,15 +9,14 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limiter"
-	"github.com/openclaw/edge/node/internal/store"
 )
 
 // savedWithRecords returns the values that a snapshot of a node's buckets has.
 func savedWithRecords(t *testing.T, n *node) (values [][]byte) {
-	buckets, cut := n.Buckets(), BeginCut(n.Reservations, 1<<20)
+	buckets, cut := n.Buckets(), n.Reservations.BeginCut(1<<20)
 	defer cut.End()
 	buckets.Cut = cut
-	store.AttachRecords(&buckets.Collection, n.Reservations.NewStoredRecords(0))
+	buckets.Collection.AttachRecords(n.Reservations.NewStoredRecords(0))
 	all := make([]int, limiter.Segments)
 	for i := range all {
 		all[i] = i
@@ -46,7 +45,7 @@ func TestARunningNodeRefundsAnOldStoredEstimateOnlyIfItIsNew(t *testing.T) {
 				n.Reservations.Tick()
 			}
 			buckets, records := n.Buckets(), n.Reservations.NewStoredRecords(0)
-			store.AttachRecords(&buckets.Collection, records)
+			buckets.Collection.AttachRecords(records)
 			records.EndRestore()
 			for _, value := range values {
 				if err := buckets.Load(value, made, crdt.Readings{}); err != nil {

@@ -82,7 +82,7 @@ func (r *Reservations) PackLogged(asks []limiter.Ask, parts []Part) (buckets, re
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var packer reservations.Packer
-	asks = limiter.AppendFollowers(r.Takes, slices.Clip(asks), asks)
+	asks = r.Takes.AppendFollowers(slices.Clip(asks), asks)
 	packed := map[Part]bool{}
 	for _, id := range r.withRelatives(parts) {
 		if rec := r.peek(id); rec != nil && !packed[id] {

@@ -13,7 +13,6 @@ import (
 	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/diagnostics/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
-	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -133,7 +132,7 @@ func (f *Files) writeClockFile(name string, k refill.Saved, write func(string, [
 		return nil
 	}
 	horizon := f.cfg.Reservations.Horizon()
-	k.Steps, k.Horizon = limit.SaveSteps(f.cfg.Limiter.InForce()), &horizon
+	k.Steps, k.Horizon = f.cfg.Limiter.InForce().SaveSteps(), &horizon
 	known, err := json.Marshal(savedClock{k, f.shares.toSave()})
 	if err != nil {
 		return err

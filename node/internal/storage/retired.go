@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/persist/segment"
 	"github.com/openclaw/edge/persist/snapshot"
@@ -34,7 +33,7 @@ func (s *state) addRetired() {
 		s.specs = append(s.specs, snapshot.SegmentSpec{Name: name, Prefix: prefix, Retired: retired})
 		s.loadRetired[name] = load
 	}
-	loadPlans := func(batch []byte) error { return plan.LoadLegacy(cfg.Accounts.Customers, batch) }
+	loadPlans := func(batch []byte) error { return cfg.Accounts.Customers.LoadLegacy(batch) }
 	for i, accounts := range s.segmentsOf(func(k replica.Kind) bool { return k.ID == account.RecordsKind }) {
 		add("rating_plans", fmt.Sprintf("c%02d", i), &snapshot.Retired{Successors: []int{accounts}}, loadPlans) // both use the same hash
 	}

@@ -114,7 +114,7 @@ func (f *Files) noteShares() (changed bool) {
 	windows := map[string]float64{}
 	for _, l := range limits.All {
 		if l.Window != crdt.NoWindow {
-			window, share := limit.ShareOf(l)
+			window, share := l.ShareOf()
 			windows[window] = share
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/internal/peerapi"
 	"github.com/openclaw/edge/node/internal/replica"
 	"github.com/openclaw/edge/node/internal/reserve"
-	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/persist/snapshot"
 )
 
@@ -39,7 +38,7 @@ func newState(s *Service) *state {
 	records := s.cfg.Reservations.NewStoredRecords(lag)
 	for _, kind := range s.cfg.Data.Kinds {
 		if buckets := BucketsOf(kind); buckets != nil {
-			store.AttachRecords(&buckets.Collection, records)
+			buckets.Collection.AttachRecords(records)
 			buckets.Cut = recordsLock{s.cfg.Reservations, s.cfg.Data.Unpacking}
 		}
 	}

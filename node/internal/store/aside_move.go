@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/limit"
 )
 
 // The functions in this file move a bucket between an active and an inactive series. Callers hold
@@ -36,7 +35,7 @@ func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (changed row)
 			formerCapacity = crdt.Milli(r.capacity - 1)
 		}
 		debt := max(0, b.Used()-formerCapacity)
-		limit.CarryDebt(own, &b, formerCapacity)
+		own.CarryDebt(&b, formerCapacity)
 		if r.was != nil && r.was.Sliding > 0 && to.Sliding > 0 && r.was.Sliding != to.Sliding { // as in Limit.Adopt, the cells have the rest
 			b.Forgive(debt)
 		}

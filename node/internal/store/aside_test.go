@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/clock/refill"
 	"github.com/openclaw/edge/node/internal/limit"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
@@ -150,7 +149,7 @@ func TestASettlementDuringARevertCounts(t *testing.T) {
 	n.Adjust("bench", "alice", 90)
 	n.define(t, "other", crdt.Lifetime)
 	n.store.DuringEdit("alice", func() { n.define(t, "bench", crdt.Lifetime) }, func() {
-		limiter.AdjustAsideIf(n.Limiter, &crdt.Estimate{Limit: "bench", Key: "alice"}, crdt.Generations, 1, -80, nil)
+		n.Limiter.AdjustAsideIf(&crdt.Estimate{Limit: "bench", Key: "alice"}, crdt.Generations, 1, -80, nil)
 	})
 	wantLevel(t, n, "alice", 90)
 }

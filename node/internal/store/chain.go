@@ -28,7 +28,7 @@ func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 // if so, returns that bucket's level. To find out, it gives the key a bucket of its own if it can
 // make room for one, as the take or charge would.
 func (s *Store) OverflowLevel(l *Limit, key string) (level crdt.Milli, overflows bool) {
-	if !isFull(l) && !s.isClosed(l) || limit.DeniesNewKeys(l) {
+	if !isFull(l) && !s.isClosed(l) || l.DeniesNewKeys() {
 		return 0, false
 	}
 	own := s.Open(l, key, Create)

@@ -12,8 +12,7 @@ import (
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see
 // replica.Collection. Item 0 is the set of limits. Every other item is a bucket, identified by its
-// position in the table. The fields Owed, Joined and Cut may be nil, and are for use within this
-// module.
+// position in the table. The fields Owed, Joined and Cut may be nil.
 type Collection struct {
 	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket
 	// that is being restored.

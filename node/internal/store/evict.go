@@ -33,7 +33,7 @@ func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 // keepsUsage reports whether a limit evicts only buckets without usage. One token is all that a
 // single-use quota gives, and what lifts a ban after one request.
 func keepsUsage(l *Limit) bool {
-	return l.Strict || limit.IsSingleUse(l) || l.CountWhen != nil && l.Capacity == crdt.Token
+	return l.Strict || l.IsSingleUse() || l.CountWhen != nil && l.Capacity == crdt.Token
 }
 
 // mayDrop reports whether a bucket may be evicted. An evicted key starts again with a full bucket,

@@ -2,7 +2,6 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
@@ -102,7 +101,7 @@ func (s *Store) refreshCustomer(b row, l *Limit) {
 	s.applyErasure(b, l)
 	forgave, mark := false, b.Mark
 	if wasAdapted {
-		forgave = limit.EndNewOverrides(l, b.key(), &b.Bucket)
+		forgave = l.EndNewOverrides(b.key(), &b.Bucket)
 	} else if b.customer.Flags&plan.HadOverride != 0 {
 		forgave = l.EndOverrides(b.key(), &b.Bucket, l.Reading())
 	}

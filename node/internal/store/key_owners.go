@@ -153,7 +153,7 @@ func (s *Store) ownersErasure(named ledger.Erasure, b *crdt.Bucket) ledger.Erasu
 		named = ledger.Erasure{}
 	}
 	for o := range b.Owners() {
-		if e := plan.ErasureByTag(s.cfg.Customers, o.Tag); o.Claim == hasUsed || e.Sources.MayHave(ledger.Source(o.Claim)) {
+		if e := s.cfg.Customers.ErasureByTag(o.Tag); o.Claim == hasUsed || e.Sources.MayHave(ledger.Source(o.Claim)) {
 			named.Merge(&e)
 		}
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/openclaw/edge/node/internal/support/memory"
 )
 
-// RestoreNeed estimates what Collection.Restore would add to the heap. It is not a method, because
-// that would make it part of the public API.
+// RestoreNeed estimates what Collection.Restore would add to the heap.
 func RestoreNeed(c *Collection, batch []byte, made time.Time, theirs crdt.Readings) (need memory.Need) {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	_ = eachEntry(&c.loader, batch, func(in *crdt.Entry) { // the restore reports the error

@@ -80,7 +80,7 @@ type Records interface {
 
 // AttachRecords makes Save and Load include the reservations of the buckets. Save then requires
 // Collection.Cut.
-func AttachRecords(c *Collection, records Records) { c.reservations = records }
+func (c *Collection) AttachRecords(records Records) { c.reservations = records }
 
 // Origin describes a stored value with items of a segment.
 type Origin struct {

@@ -336,7 +336,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (
 	}
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
 	if l = l.For(keyOf(in)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
-		limit.InferStep(l, in.Bucket.Mark, made, clock)
+		l.InferStep(in.Bucket.Mark, made, clock)
 		_, learnt = s.merge(l, in, fromStore)
 	}
 	return learnt

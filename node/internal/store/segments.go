@@ -25,7 +25,7 @@ func familyOf(e *entry) family {
 }
 
 // SelectCells makes Changed and Save cover the buckets of sliding windows, instead of all others.
-func SelectCells(c *Collection) { c.family = withCells }
+func (c *Collection) SelectCells() { c.family = withCells }
 
 // segmentSets has a bit for each segment of each family.
 type segmentSets [families]uint64

@@ -134,7 +134,7 @@ func (s *Store) hash(key string) uint64 {
 // FixHash makes the shard of each key depend only on a seed, so that a test can be replayed.
 // Package maphash cannot do that, because it has a secret for each process. The store must not have
 // been used yet.
-func FixHash(s *Store, seed uint64) { s.fixed = seed | 1 }
+func (s *Store) FixHash(seed uint64) { s.fixed = seed | 1 }
 
 // tag returns the value that identifies a bucket in its shard's index. It uses the lower half of
 // the hash, because the upper bits choose the shard.

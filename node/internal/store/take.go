@@ -175,7 +175,7 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 		case !d.Wanted || d.Shared || d.hasOwnBucket():
 		case hasAccountRoom(d.Limit) && d.Limit.HasAccount(d.Key):
 			open(d, Admit)
-		case limit.DeniesNewKeys(d.Limit): // even an unlimited strict one, because its export would lack the usage in an overflow bucket
+		case d.Limit.DeniesNewKeys(): // even an unlimited strict one, because its export would lack the usage in an overflow bucket
 			d.Wanted = false
 			d.row = row{}
 		default:

@@ -24,7 +24,7 @@ func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	if !hasChain(asks) || s.Coordinates() {
 		return nil
 	}
-	all := limiter.AppendFollowers(s.Limiter, slices.Clone(asks), asks)
+	all := s.Limiter.AppendFollowers(slices.Clone(asks), asks)
 	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
 }
 

@@ -99,7 +99,7 @@ func (op *operation) execute(r *reserve.Reservations) (err error) {
 	case kind == limiter.OpShare:
 		r.Review(op.parts)
 		// Only for the side effect: every bucket that is read goes into the log entry.
-		r.Takes.PackAsks(limiter.AppendFollowers(r.Takes, slices.Clip(op.Asks), op.Asks))
+		r.Takes.PackAsks(r.Takes.AppendFollowers(slices.Clip(op.Asks), op.Asks))
 		op.Allowed = true
 	}
 	if reserved.ID != "" {

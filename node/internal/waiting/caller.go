@@ -63,7 +63,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 	}
 	p, err := s.prepare(*req, o.Limit)
 	if err != nil {
-		decision.LogMissingKey(s.cfg.Decisions, req, err)
+		s.cfg.Decisions.LogMissingKey(req, err)
 		return "", err
 	}
 	c := newCaller(req, p, o)
@@ -91,7 +91,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 }
 
 func newCaller(req *decision.Request, p *prepared, o Options) *caller {
-	r := &request{Call: decision.Detach(req), Queue: p.queue, Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
+	r := &request{Call: req.Detach(), Queue: p.queue, Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
 	if r.Generated { // add an idempotency key, so that grants by two owners count only once, and a grant can be undone
 		r.Call.IdempotencyKey = rand.Text()
 	}
@@ -218,7 +218,7 @@ func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 }
 
 func (s *Service) deny(p *prepared, wait time.Duration) {
-	decision.Postpone(s.cfg.Decisions, &p.res, p.queued, wait)
+	s.cfg.Decisions.Postpone(&p.res, p.queued, wait)
 }
 
 func (s *Service) tell(c *caller, owner uint64, m message) {

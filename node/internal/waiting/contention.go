@@ -4,8 +4,6 @@ import (
 	"iter"
 	"slices"
 	"time"
-
-	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // Two queues are rivals if their first jobs claim the same bucket, as the queues of two AI models
@@ -95,7 +93,7 @@ func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
 	for _, ours := range q.head.claims {
 		for _, theirs := range rival.head.claims {
 			if ours.bucket == theirs.bucket {
-				wait = max(wait, decision.Forecast(s.cfg.Decisions, ours.ask, s.underWay[ours.bucket]+theirs.ask.Cost))
+				wait = max(wait, s.cfg.Decisions.Forecast(ours.ask, s.underWay[ours.bucket]+theirs.ask.Cost))
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // When a node freezes or crashes, the owner keeps granting to that node's callers until it notices.
@@ -46,7 +45,7 @@ func (s *Service) postponeIfLate(j *job, now time.Time) {
 	}
 	wait := s.pausedFor(p, now)
 	for _, c := range refilledSince(p.claims(), age) {
-		wait = max(wait, decision.Forecast(s.cfg.Decisions, c.ask, 0))
+		wait = max(wait, s.cfg.Decisions.Forecast(c.ask, 0))
 		s.charge(c.ask)
 	}
 	s.undelivered[j.id] = now.Add(wait)

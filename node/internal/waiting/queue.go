@@ -138,7 +138,7 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 		s.reply(t, message{Kind: kindMissing})
 		return false
 	}
-	id := jobID{r.Queue, decision.Identify(&p.req, &p.res)}
+	id := jobID{r.Queue, p.req.Identify(&p.res)}
 	j := s.jobs[id]
 	// A grant for the same idempotency key is being undone. The caller joins again after its next
 	// renewal, and then sees the key's final state.

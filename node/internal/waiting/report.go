@@ -29,7 +29,7 @@ func (s *Service) Report(req decision.Request, queue string, remaining int64) (i
 	if a := p.ask(); a.Limit.InFlight || a.IsChain() {
 		return 0, api.Refuse("%s is a concurrency limit or a spending chain; report the remaining tokens of a rate limit or a single quota", a.Limit.Name)
 	}
-	m := &message{Kind: kindReport, Request: &request{Call: decision.Detach(&p.req), Queue: p.queue}, Remaining: remaining}
+	m := &message{Kind: kindReport, Request: &request{Call: p.req.Detach(), Queue: p.queue}, Remaining: remaining}
 	s.mu.Lock()
 	s.followOwners()
 	owner := s.ownerOf(m.Request.Queue)

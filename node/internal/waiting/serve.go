@@ -87,7 +87,7 @@ func (s *Service) screen(j *job, now time.Time) (h head, waits bool) {
 		return head{}, false
 	}
 	h = head{job: j, prepared: p, claims: p.claims()}
-	isRetry := decision.IsRetry(s.cfg.Decisions, &p.req, &p.res)
+	isRetry := s.cfg.Decisions.IsRetry(&p.req, &p.res)
 	if age := s.lateBy(j, now); age > 0 && isRetry {
 		h.claims, h.isLate = refilledSince(h.claims, age), true
 	}
@@ -136,7 +136,7 @@ func (s *Service) canAnswer(t *ticket) bool {
 func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 	wait := max(s.pausedFor(q.head.prepared, now), q.heldUntil.Sub(now))
 	for _, c := range q.head.claims {
-		wait = max(wait, decision.Forecast(s.cfg.Decisions, c.ask, s.underWay[c.bucket]))
+		wait = max(wait, s.cfg.Decisions.Forecast(c.ask, s.underWay[c.bucket]))
 	}
 	return wait
 }
@@ -147,9 +147,9 @@ func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
 func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, longest time.Duration) {
 	at, longest = p.queued, s.pausedFor(p, now)
 	for i, a := range p.res.Asks() {
-		wait := decision.Forecast(s.cfg.Decisions, a, 0)
+		wait := s.cfg.Decisions.Forecast(a, 0)
 		if wait > longest && atBest {
-			wait = decision.Forecast(s.cfg.Decisions, a, -decision.Refundable(s.cfg.Decisions, a))
+			wait = s.cfg.Decisions.Forecast(a, -s.cfg.Decisions.Refundable(a))
 		}
 		if wait > longest {
 			at, longest = i, wait
@@ -161,7 +161,7 @@ func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, 
 // denial returns the answer for a request that gets no turn.
 func (s *Service) denial(p *prepared, now time.Time) message {
 	at, wait := s.longestWait(p, now, false)
-	decision.Postpone(s.cfg.Decisions, &p.res, at, cmp.Or(wait, retryAfter))
+	s.cfg.Decisions.Postpone(&p.res, at, cmp.Or(wait, retryAfter))
 	m := message{Kind: kindAnswer, Ending: endTimeout, Outcome: decision.OutcomeOf(&p.res)}
 	if !p.isShared(&p.res.Asks()[at]) {
 		m.Ending = endDenied

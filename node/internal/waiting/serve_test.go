@@ -52,7 +52,7 @@ func TestAResumedOwnerGrantsNothingToCallersThatHaveMoved(t *testing.T) {
 		}
 		time.Sleep(2 * renewEvery)
 		for id, cost := range []int64{1, 2} { // these messages have waited in the socket
-			call := decision.Detach(&decision.Request{Op: decision.Take, Name: "api", Key: "ann", Cost: cost, HasCost: true})
+			call := (&decision.Request{Op: decision.Take, Name: "api", Key: "ann", Cost: cost, HasCost: true}).Detach()
 			s.onJoin(&envelope{From: s.cfg.Writer}, &message{ID: uint64(id), Serial: 1, Until: time.Minute, Request: &request{Call: call, Queue: bucket{"api", "ann"}}})
 		}
 		wantUsed("before the first tick", 0)

@@ -175,15 +175,15 @@ func (r *Clock) Resume(now time.Time) {
 	r.show()
 }
 
-// LacksDowntime reports whether Resume has yet to count the time since the clock was saved. It is for use within this module.
-func LacksDowntime(r *Clock) bool {
+// LacksDowntime reports whether Resume has yet to count the time since the clock was saved.
+func (r *Clock) LacksDowntime() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.saved.at.IsZero()
 }
 
 // CatchUp moves a clock, which is r.Steady or one of r.Shown, forward to the reading that it would have without a downtime. Unlike Resume, it does
-// not wait. It returns false if a partition or the operator holds that clock back. It is for use within this module.
+// not wait. It returns false if a partition or the operator holds that clock back.
 func CatchUp(r *Clock, clock *atomic.Int64, to crdt.Instant) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

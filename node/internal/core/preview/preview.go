@@ -166,7 +166,7 @@ func (n *count) countRunning() {
 }
 
 func (n *count) countGrants() {
-	plan.EachGranted(n.Customers, func(name, key string, window uint32) {
+	n.Customers.EachGranted(func(name, key string, window uint32) {
 		if r := n.rows[name]; r != nil && r.was.Window != crdt.NoWindow && window == r.was.First {
 			r.Credits.Add(r.keeps(r.was, key))
 		}

@@ -48,7 +48,7 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownK
 		req.Key = ""
 	} else if values, _ := s.request.Attribute(forwarded.AttrKeyAddress); len(values) == 1 {
 		address, _ := key.ParseAddr(values[0])
-		decision.SetKeyAddress(req, address)
+		req.SetKeyAddress(address)
 	}
 }
 

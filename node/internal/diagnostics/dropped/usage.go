@@ -6,8 +6,7 @@ import "time"
 const maxUsageLines = 1000
 
 // LogUsage logs usage that a node could not count. Unlike Record, it writes a line for each item,
-// because an operator may have to bill them all. attrs must not name a customer. LogUsage is a
-// function, because a method of Recorder would become part of the public API.
+// because an operator may have to bill them all. attrs must not name a customer.
 func LogUsage(r *Recorder, message string, attrs ...any) {
 	if r == nil {
 		return

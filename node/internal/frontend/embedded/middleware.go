@@ -101,7 +101,7 @@ func (m *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	if !res.Allowed {
 		return middleware.Outcome{DeniedBy: res.Tightest().Limit.Name}, nil
 	}
-	if watches := decision.Watches(m.api.Decisions, &res); watches != nil {
+	if watches := m.api.Decisions.Watches(&res); watches != nil {
 		out.Observe = func(status int) { m.api.Decisions.Report(watches, status) }
 	}
 	if (m.Count != nil || m.refundable) && !res.Skipped() && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
@@ -145,7 +145,7 @@ func (m *guard) complete(req *decision.Request, r *http.Request, source *inbound
 	req.Missing = decision.MissingIsZero
 	req.Middleware, req.Preflight = true, m.SkipPreflight && forwarded.IsPreflight(r)
 	if m.ByAddress && strings.HasSuffix(req.Key, "/64") {
-		decision.SetKeyAddress(req, forwarded.ClientOrPeer(r, m.TrustedProxies, m.ClientAddressHeader))
+		req.SetKeyAddress(forwarded.ClientOrPeer(r, m.TrustedProxies, m.ClientAddressHeader))
 	}
 	source.Bind(req, m.direct(r), m.api.Trust, m.ConfiguredKeys)
 	if params == nil && keys == nil {

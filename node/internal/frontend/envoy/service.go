@@ -200,7 +200,7 @@ func (e *Service) deadlineOf(ctx context.Context) time.Time {
 
 // decline answers a prepared request to a loading node, and changes nothing. See decision.Decline.
 func (e *Service) decline(parts []part, takes []decision.Result) (*ratelimitv3.RateLimitResponse, error) {
-	all, err := decision.DeclineAll(&e.decisions, takes)
+	all, err := e.decisions.DeclineAll(takes)
 	if err != nil || !slices.ContainsFunc(parts, func(p part) bool { return p.rule != nil && p.extra == nil }) { // usage must not look counted
 		return nil, statusOf(decision.ErrLoading)
 	}

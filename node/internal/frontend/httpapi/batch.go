@@ -69,7 +69,7 @@ func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request) (batch, []dec
 			err = s.decisions.Prepare(&reqs[i], &results[i])
 		}
 		if err != nil {
-			decision.LogMissingKey(&s.decisions, &reqs[i], err)
+			s.decisions.LogMissingKey(&reqs[i], err)
 			return in, nil, fmt.Errorf("takes[%d]: %w", i, err)
 		}
 		if limits += len(results[i].Asks()); limits > maxTakes {

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limiter"
 )
 
@@ -51,7 +50,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	}
 	keys, next := s.Limiter.BucketKeys(listed, from, usagePageSize)
 	if next == 0 {
-		keys = append(keys, decision.KeysWithoutBucket(&s.decisions, listed)...)
+		keys = append(keys, s.decisions.KeysWithoutBucket(listed)...)
 	}
 	rows := func(yield func(api.Used) bool) {
 		for _, key := range keys {

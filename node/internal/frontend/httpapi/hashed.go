@@ -7,7 +7,6 @@ import (
 
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/plan/plancsv"
 	"github.com/openclaw/edge/node/internal/request/key"
 )
@@ -28,7 +27,7 @@ func readAs(assumedSecret bool) string {
 // assumed to be a secret. It first waits until the node has started, because a starting node does
 // not know all customers yet.
 func (s *API) resolveCustomer(ctx context.Context, name string, value *string) (assumed bool, err error) {
-	if err := account.AwaitStart(ctx, s.accounts); err != nil || !account.AssumesSecret(s.accounts, name, *value) {
+	if err := account.AwaitStart(ctx, s.accounts); err != nil || !s.accounts.AssumesSecret(name, *value) {
 		return false, err
 	}
 	return len(s.resolveHidden(name, []*string{value})) > 0, nil
@@ -43,7 +42,7 @@ func (s *API) resolveHidden(name string, values []*string) (unknown []*string) {
 	for _, value := range values {
 		found[key.Digest(*value)], found[secret(*value)] = false, false
 	}
-	limiter.EachHiddenCustomer(s.Limiter, name, func(value string) {
+	s.Limiter.EachHiddenCustomer(name, func(value string) {
 		if _, wanted := found[value]; wanted {
 			found[value] = true
 		}
@@ -64,7 +63,7 @@ func (s *API) resolveHidden(name string, values []*string) (unknown []*string) {
 // customer. It waits for the node to finish starting first, as that attempt may have seen
 // incomplete data.
 func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *decision.Result) error {
-	if !decision.AssumedSecret(res) {
+	if !res.AssumedSecret() {
 		return nil
 	}
 	if err := account.AwaitStart(ctx, s.accounts); err != nil {
@@ -83,7 +82,7 @@ func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 	isExport := slices.Contains(file.Ignored, "used") && slices.Contains(file.Ignored, "topped_up")
 	byKey, lines := map[string][]*string{}, map[*string]int{}
 	for i := range file.Rows {
-		if row := &file.Rows[i]; account.AssumesSecret(s.accounts, row.Key, row.Value) {
+		if row := &file.Rows[i]; s.accounts.AssumesSecret(row.Key, row.Value) {
 			byKey[row.Key] = append(byKey[row.Key], &row.Value)
 			lines[&row.Value] = row.Line
 		}

@@ -63,7 +63,7 @@ func (s *API) importFile(t *transfer, replace bool) (int, error) {
 		changes[i].Replace = replace
 	}
 	file.Rows = nil // frees them before the table grows
-	if err := schema.Memory.Check(account.ImportNeed(s.accounts, changes)); err != nil {
+	if err := schema.Memory.Check(s.accounts.ImportNeed(changes)); err != nil {
 		return 0, rejectImport(err)
 	}
 	out, err := s.accounts.Apply(t.r.Context(), changes)
@@ -93,7 +93,7 @@ func (s *API) readImport(t *transfer, schema plancsv.Schema) (file *plancsv.File
 		if err != nil {
 			return err
 		}
-		return account.Precheck(s.accounts, &c)
+		return s.accounts.Precheck(&c)
 	}
 	err = t.receive(maxImport, func(body io.Reader) (err error) {
 		if file, err = plancsv.Read(body, schema); err != nil {

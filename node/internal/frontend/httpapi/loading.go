@@ -116,7 +116,7 @@ func (s *API) decline(at *route, w http.ResponseWriter, r *http.Request, rest st
 	case "/v1/take/", "/v1/wait/take/":
 		name, _, err := bucketPath(r, rest)
 		if err == nil && r.Header[api.HeaderReplay] == nil && s.decisions.MayBeStrict(&decision.Request{Name: name}) {
-			return s.callWith(op, decision.Decline, false, s.take)(w, r, rest)
+			return s.callWith(op, (*decision.Service).Decline, false, s.take)(w, r, rest)
 		}
 	case "/v1/take":
 		return s.declineBatch(w, r)
@@ -132,7 +132,7 @@ func (s *API) declineBatch(w http.ResponseWriter, r *http.Request) (int, error) 
 	if err != nil {
 		return 0, decision.ErrLoading // the limits may not have arrived either
 	}
-	all, err := decision.DeclineAll(&s.decisions, results)
+	all, err := s.decisions.DeclineAll(results)
 	if err != nil {
 		return 0, err
 	}

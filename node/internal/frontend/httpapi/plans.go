@@ -218,7 +218,7 @@ func (s *API) otherEntries(c *account.Change) (names []string) {
 		return nil
 	}
 	for _, other := range values[1:] {
-		names = append(names, account.ShownName(s.accounts, s.Customers.Account(strings.ToLower(c.Key), other).Name))
+		names = append(names, s.accounts.ShownName(s.Customers.Account(strings.ToLower(c.Key), other).Name))
 	}
 	return names
 }
@@ -283,14 +283,14 @@ func (s *API) entryBody(key, value, stored string) api.Customer {
 	a := s.Customers.Account(strings.ToLower(key), stored)
 	body := s.customerBody(&a)
 	body.BlockedBy = account.BlockedBy(s.accounts, key, value, stored)
-	body.ReadAs = readAs(account.AssumesSecret(s.accounts, key, value))
+	body.ReadAs = readAs(s.accounts.AssumesSecret(key, value))
 	return body
 }
 
 func (s *API) customerBody(a *ledger.Account) api.Customer {
 	name := a.Plan.Value
 	body := api.Customer{
-		Customer: account.ShownName(s.accounts, a.Name), Plan: name, Blocked: a.Block.Value,
+		Customer: s.accounts.ShownName(a.Name), Plan: name, Blocked: a.Block.Value,
 		Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a),
 	}
 	if changed := a.Changed(); changed.Time().Unix() > 0 { // a temporary value may have no time; see ledger.Update.Seen
@@ -354,7 +354,7 @@ func (s *API) customersFrom(from uint32, orphaned bool) api.Customers {
 	body := api.Customers{Customers: make([]api.Customer, len(page)), Next: next}
 	for i := range page {
 		body.Customers[i] = s.customerBody(&page[i])
-		body.Customers[i].Hashed = account.NamedByHash(s.accounts, body.Customers[i].Customer)
+		body.Customers[i].Hashed = s.accounts.NamedByHash(body.Customers[i].Customer)
 	}
 	return body
 }

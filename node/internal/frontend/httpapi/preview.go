@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit/agreement"
-	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // maxPreviewBody has room for the largest set of limits in base64, and for its list discard.
@@ -38,7 +37,7 @@ func (s *API) preview(w http.ResponseWriter, r *http.Request, _ string) (int, er
 		return 0, api.Refuse("cannot read the limits (%v); %s, of this node's release", err, help)
 	}
 	file := agreement.File{Name: request.File, Limits: set.Limits, Version: set.Edition.Version(), Discard: request.Discard}
-	effect, err := limiter.AgreementOf(s.Limiter).Preview(file)
+	effect, err := s.Limiter.Agreement().Preview(file)
 	if err != nil {
 		return 0, err
 	}

@@ -66,7 +66,7 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 }
 
 func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *account.Granted) (int, error) {
-	assumed := decision.AssumedSecret(res) || out.Again && decision.UnusedSecret(res)
+	assumed := res.AssumedSecret() || out.Again && res.UnusedSecret()
 	s.decisions.Refresh(res)
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
@@ -105,15 +105,15 @@ func (s *API) listTopUps(w http.ResponseWriter, r *http.Request, rest string) (i
 		return 0, api.Refuse("GET only lists top-ups; use POST to add one, or omit the amount")
 	}
 	a := &res.Asks()[0]
-	page := account.TopUpsAfter(s.accounts, a.Limit, a.Key, after)
-	page.ReadAs = readAs(decision.AssumedSecret(&res))
+	page := s.accounts.TopUpsAfter(a.Limit, a.Key, after)
+	page.ReadAs = readAs(res.AssumedSecret())
 	return reply(w, page)
 }
 
 func (s *API) latestTopUps(keys []view.Key) map[string][]api.TopUp {
 	all := map[string][]api.TopUp{}
 	for i := range keys {
-		if latest := account.LatestTopUps(s.accounts, keys[i].Numbers, keys[i].Next.Key); len(latest) > 0 {
+		if latest := s.accounts.LatestTopUps(keys[i].Numbers, keys[i].Next.Key); len(latest) > 0 {
 			all[keys[i].Numbers.Name] = latest
 		}
 	}

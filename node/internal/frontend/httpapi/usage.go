@@ -34,7 +34,7 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 // reset.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	// Limits must not be nil, as clients reject null.
-	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)}
+	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: c.res.SkippedBalances()}
 	all.NothingFound = decision.NothingFound(&c.res)
 	for i, a := range c.res.Asks() {
 		all.Limits = append(all.Limits, s.bucketBody(c, i))
@@ -49,11 +49,11 @@ func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 func (s *API) bucketBody(c *call, i int) api.Bucket {
 	res := &c.res
 	k := view.Of(&s.decisions, res.Asks()[i].Key, &res.Buckets[i])
-	if decision.HasAddressBlock(&c.req, k.Numbers) {
+	if c.req.HasAddressBlock(k.Numbers) {
 		k.Block()
 	}
 	body := k.Body()
-	body.ReadAs = readAs(decision.AssumedSecret(res))
+	body.ReadAs = readAs(res.AssumedSecret())
 	return body
 }
 
@@ -109,7 +109,7 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 		}
 		k := s.stateOf(l, key, previous)
 		k.Narrow(client)
-		if decision.HasAddressBlock(&decision.Request{Name: l.Name, Keys: p}, l) {
+		if (&decision.Request{Name: l.Name, Keys: p}).HasAddressBlock(l) {
 			k.Block()
 		}
 		keys, *list = append(keys, k), append(*list, k.Used())

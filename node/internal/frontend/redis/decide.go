@@ -289,7 +289,7 @@ func (t *session) decide() bool {
 	service := t.decisions()
 	var err error
 	if t.declines {
-		err = decision.Decline(&service, &t.req, &t.res)
+		err = service.Decline(&t.req, &t.res)
 	} else {
 		err = service.Do(&t.req, &t.res)
 	}

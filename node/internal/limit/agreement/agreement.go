@@ -83,7 +83,7 @@ type File struct {
 	Discard []string // see config.Config.Discard
 }
 
-// Reload is Replace for a file that has passed Check. It is for use within this module.
+// Reload is Replace for a file that has passed Check.
 func (a *Agreement) Reload(f File, force bool) error {
 	a.awaitVersions(f.Limits)
 	a.mu.Lock()

@@ -103,7 +103,7 @@ func (a *Agreement) excuses(e *edit, limit string) bool {
 }
 
 // AskForDiscards fetches the list of the active limits from a peer, and reports whether the node has
-// it. It is for use within this module.
+// it.
 func (a *Agreement) AskForDiscards(ctx context.Context) bool {
 	active, v := a.InForce().Edition, a.View()
 	if a.discards.get().Edition == active {
@@ -140,7 +140,7 @@ func (a *Agreement) askMember(ctx context.Context, m gossip.Member, active crdt.
 }
 
 // TrackDiscards fetches the list of each set that comes from a peer, so that the list outlives that
-// peer. It returns when ctx is done, and is for use within this module.
+// peer. It returns when ctx is done.
 func (a *Agreement) TrackDiscards(ctx context.Context) {
 	var retry <-chan time.Time
 	for asks := 0; ; asks++ {

@@ -13,8 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/datachange"
 )
 
-// Data gives an Agreement the customer data that edits must not destroy. It is for use within this
-// module.
+// Data gives an Agreement the customer data that edits must not destroy.
 type Data struct {
 	HasMajority func() bool           // the node has the accounts of a majority
 	Missing     func() string         // returns why the node may lack other data, or ""

@@ -10,8 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/settings/datachange"
 )
 
-// Preview returns what a reload of a file would do now, and changes neither limits nor data. It is
-// for use within this module.
+// Preview returns what a reload of a file would do now, and changes neither limits nor data.
 func (a *Agreement) Preview(f File) (api.Preview, error) {
 	if a.data == nil {
 		return api.Preview{}, errors.New("this limiter belongs to no node")

@@ -106,8 +106,7 @@ func (a *Agreement) Loading(batch []byte) {
 
 // Verdict returns why the file on trial is rejected, or nil. If hasMajority is set, the node has
 // the limits and customers of a majority, and the trial ends. Until then, data is assumed to
-// exist. If the trial has ended in another way, there is no error. Verdict is for use
-// within this module.
+// exist. If the trial has ended in another way, there is no error.
 func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -126,7 +125,7 @@ func (a *Agreement) Verdict(hasMajority bool) (isPending bool, err error) {
 }
 
 // NoteSender is called for each batch from a peer, with the limits that the peer enforces. It does
-// not block, and is for use within this module.
+// not block.
 func (a *Agreement) NoteSender(active crdt.Edition) {
 	switch order := active.Compare(a.InForce().Edition); {
 	case order < 0:

@@ -11,8 +11,7 @@ import (
 // Counts reports whether a request to which the limit applies matches the condition of its
 // count_when. An ambiguous attribute matches, as under "when". But if the caller has not supplied
 // an attribute that any condition reads, the request does not count, because a ban would be a
-// guess. req.Attributes may be nil. Counts is not a method, because that would make it part of the
-// public API.
+// guess. req.Attributes may be nil.
 func Counts(r *Rule, req *Request) bool {
 	if req.Attributes == nil {
 		return len(r.all) == 0

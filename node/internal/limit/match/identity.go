@@ -72,8 +72,7 @@ func (c *clause) matchAddress(req *Request) outcome {
 }
 
 // AppliesFrom reports whether a rule applies to some and to all requests from a network, of which
-// nothing else is known. The network is invalid if it is unknown too. It is not a method, because
-// that would make it part of the public API.
+// nothing else is known. The network is invalid if it is unknown too.
 func AppliesFrom(r *Rule, network netip.Prefix) (some, all bool) {
 	if r == nil {
 		return true, true

@@ -7,8 +7,7 @@ import (
 
 // Given returns the i-th value as the request had it, if that is an address which normalization has
 // changed. Otherwise it returns "". Normalization can reduce an address to its network, but a block
-// may cover only a part of that network, so blocks are checked against this value. Given is not a
-// method, because that would make it part of the public API.
+// may cover only a part of that network, so blocks are checked against this value.
 func Given(k *Key, i int) string {
 	if i < MaxParts {
 		return k.given[i]

@@ -31,8 +31,7 @@ func FromSeveral(s Spec, values [][]string) (first Key, _ error) {
 	return first, nil
 }
 
-// Others returns the additional keys under which the same request is counted. It is not a method,
-// because that would make it part of the public API.
+// Others returns the additional keys under which the same request is counted.
 func Others(k *Key) []Key {
 	if k.rare == nil {
 		return nil

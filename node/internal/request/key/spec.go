@@ -124,9 +124,6 @@ func (p *Part) setPrefixes(argument string) {
 }
 
 // Spec is a limit's parsed key setting. The zero value has no parts, so all requests share one bucket.
-//
-// Spec has no exported fields or methods, because limit.Limit contains a Spec and they would become
-// public API.
 type Spec struct {
 	parts    []Part
 	verbatim bool

@@ -31,7 +31,7 @@ func (l *Log) execute(req *request) response {
 	if w.Set.Set.Edition.Hash != req.limits { // the sender has different limits, so the key may identify another bucket here
 		return response{outcome: notExecuted}
 	}
-	out, err := account.DecideGrant(l.Accounts, w, func(record []byte) error {
+	out, err := l.Accounts.DecideGrant(w, func(record []byte) error {
 		if len(record) > 0 && !l.Strict.CommitIn(req.term, []durable.Batch{{Kind: account.RecordsKind, Data: record}}) {
 			return account.ErrInDoubt
 		}

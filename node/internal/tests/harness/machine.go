@@ -17,7 +17,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/limit/agreement"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/node/nodetest/inside"
@@ -230,7 +229,7 @@ func (m *Machine) copyDisk() string {
 
 // Impose applies the limits of c without a check for lost data, like those of a peer.
 func (m *Machine) Impose(c *config.Config) error {
-	return limiter.AgreementOf(m.Limiter).Reload(agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Discard: c.Discard}, false)
+	return m.Limiter.Agreement().Reload(agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Discard: c.Discard}, false)
 }
 
 // Level returns the tokens in a bucket.
