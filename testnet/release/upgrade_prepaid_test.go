@@ -41,11 +41,7 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	balances := map[string]float64{}
 	trade := func(n *process.Node, limits ...string) {
 		for _, limit := range limits {
-			for _, request := range []string{"POST /v1/topup/%s/ann?tokens=1000", "POST /v1/charge/%s/ann?cost=900"} {
-				if response, body, err := ask(n, fmt.Sprintf(request, limit)); err != nil || response.StatusCode != http.StatusOK {
-					t.Fatalf("%s: %s %v", request, body, err)
-				}
-			}
+			buyAndSpend(t, n, limit)
 			balances[limit] += 100
 		}
 		for limit, want := range balances {
@@ -88,5 +84,14 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	trade(nodes[2], "spare")
 	for _, n := range nodes {
 		understood(t, n)
+	}
+}
+
+// buyAndSpend adds 100 tokens to the balance.
+func buyAndSpend(t *testing.T, n *process.Node, limit string) {
+	for _, request := range []string{"POST /v1/topup/%s/ann?tokens=1000", "POST /v1/charge/%s/ann?cost=900"} {
+		if response, body, err := ask(n, fmt.Sprintf(request, limit)); err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s %v", request, body, err)
+		}
 	}
 }

@@ -88,7 +88,7 @@ func (b *business) send(m *sim.Machine, method, path, body string) answer {
 			response <- answer{}
 			return
 		}
-		response <- answer{w.Code, w.Body.String(), strings.Join(w.Header()[api.HeaderPartial], "")}
+		response <- answer{w.Code, w.Body.String(), strings.Join(w.Header()[api.HeaderPartial], "")} //nolint:staticcheck // the header is set with this spelling
 	})
 	if fault := b.interrupt; fault != nil {
 		b.interrupt = nil

@@ -185,14 +185,8 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		}
 		name := strings.ToLower(a.Name)
 		switch {
-		case name == "only" && req.Op == Reset:
-			if _, isKey := req.Keys.Get(name); !isKey {
-				err = req.parseOnly(a.Value)
-			}
-		case name == ConfirmArg && req.Op == Reset:
-			if _, isKey := req.Keys.Get(name); !isKey {
-				err = req.parseConfirm(a.Value)
-			}
+		case req.Op == Reset && (name == "only" || name == ConfirmArg):
+			err = req.parseResetOption(name, a.Value)
 		case HasName(amounts, name):
 			var n int64
 			n, err = ParseTokens(name, a.Value, 0)
@@ -220,6 +214,17 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		}
 	}
 	return nil
+}
+
+// parseResetOption reads the argument only or confirm, unless a key has that name.
+func (req *Request) parseResetOption(name, value string) error {
+	if _, isKey := req.Keys.Get(name); isKey {
+		return nil
+	}
+	if name == ConfirmArg {
+		return req.parseConfirm(value)
+	}
+	return req.parseOnly(value)
 }
 
 // explainUnknownArg returns the error to report for an unknown argument. err is the error from

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -10,59 +11,79 @@ import (
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
 
+const observeEvery = 20 * time.Minute
+
+// observer is a node that watches one peer.
+type observer struct {
+	*Service
+	t    *testing.T
+	now  time.Time
+	peer gossip.Member
+}
+
+// run lets time pass, at most until the peer expires. The peer has the tombstones before hasUntil.
+func (o *observer) run(d time.Duration, isUp bool, hasUntil time.Time) (ran time.Duration, isExpired bool) {
+	for ; ran < d && !isExpired; ran += observeEvery {
+		o.now = o.now.Add(observeEvery)
+		if isUp {
+			o.peer.ProvenAt = o.now
+		}
+		v := &gossip.View{At: o.now, Known: []gossip.Member{o.peer}}
+		if !o.peer.MayReturn {
+			v.Members = v.Known
+		}
+		isExpired = slices.Contains(o.absent.observe(v, o.now, observeEvery), "b")
+		if got := o.Acknowledged().Time(); got.After(hasUntil) {
+			o.t.Fatalf("acknowledged until %v, but the peer has only %v", got, hasUntil)
+		}
+	}
+	return ran, isExpired
+}
+
+// runWithoutPeer runs a few times, and is switched off in between. It returns the running time.
+func (o *observer) runWithoutPeer(random *rand.Rand) (away time.Duration, isExpired bool) {
+	left := o.now
+	for range random.IntN(5) {
+		ran, isExpired := o.run(time.Duration(1+random.IntN(30))*24*time.Hour, false, left)
+		if isExpired {
+			return away + ran - observeEvery, true // the first observation counts no time
+		}
+		away += ran
+		saved := o.SaveState()
+		o.Service, o.now = new(Service), o.now.Add(time.Duration(random.IntN(60))*24*time.Hour)
+		if err := o.LoadState(saved); err != nil {
+			o.t.Fatal(err)
+		}
+	}
+	return away, false
+}
+
 // One peer comes, goes and leaves, and the observer restarts and is switched off. No tombstone from
 // the peer's absence counts as acknowledged until the peer has settled or is expired, and it is
 // expired after exactly the running time.
 func TestTombstonesAreHeldForEveryNodeThatMayReturn(t *testing.T) {
-	const step = 20 * time.Minute
 	for seed := range uint64(30) {
-		random := rand.New(rand.NewPCG(seed, 0))
-		s, now := new(Service), time.Unix(1_800_000_000, 0)
-		peer := gossip.Member{Node: "b", Counter: 1}
-		run := func(d time.Duration, isUp bool, hasUntil time.Time) (ran time.Duration, isExpired bool) {
-			for ; ran < d && !isExpired; ran += step {
-				now = now.Add(step)
-				if isUp {
-					peer.ProvenAt = now
-				}
-				v := &gossip.View{At: now, Known: []gossip.Member{peer}}
-				if !peer.MayReturn {
-					v.Members = v.Known
-				}
-				isExpired = slices.Contains(s.absent.observe(v, now, step), "b")
-				if got := s.Acknowledged().Time(); got.After(hasUntil) {
-					t.Fatalf("seed %d: acknowledged until %v, but the peer has only %v", seed, got, hasUntil)
-				}
-			}
-			return ran, isExpired
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { playAbsences(t, rand.New(rand.NewPCG(seed, 0))) })
+	}
+}
+
+func playAbsences(t *testing.T, random *rand.Rand) {
+	o := &observer{Service: new(Service), t: t, now: time.Unix(1_800_000_000, 0), peer: gossip.Member{Node: "b", Counter: 1}}
+	for range 10 {
+		o.run(3*settleTime, true, o.now.Add(3*settleTime))
+		if behind := o.now.Sub(o.Acknowledged().Time()); behind > settleTime+observeEvery {
+			t.Fatalf("the peer is back, but tombstones of %v are held", behind)
 		}
-		for range 10 {
-			run(3*settleTime, true, now.Add(3*settleTime))
-			if behind := now.Sub(s.Acknowledged().Time()); behind > settleTime+step {
-				t.Fatalf("seed %d: the peer is back, but tombstones of %v are held", seed, behind)
-			}
-			left, away, isExpired := now, time.Duration(0), false
-			peer.MayReturn, peer.Counter = random.IntN(2) == 0, peer.Counter+1
-			for range random.IntN(5) {
-				var ran time.Duration
-				if ran, isExpired = run(time.Duration(1+random.IntN(30))*24*time.Hour, false, left); isExpired {
-					away += ran - step // the first observation counts no time
-					break
-				}
-				away += ran
-				saved := s.SaveState()
-				s, now = new(Service), now.Add(time.Duration(random.IntN(60))*24*time.Hour)
-				if err := s.LoadState(saved); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if isExpired && away != ledger.TombstoneTTL || !isExpired && peer.MayReturn && away > ledger.TombstoneTTL {
-				t.Fatalf("seed %d: expired is %v after %v", seed, isExpired, away)
-			}
-			peer.MayReturn, peer.Counter = false, peer.Counter+1
-			if away > 0 && !isExpired {
-				run(settleTime-step, true, left)
-			}
+		left := o.now
+		o.peer.MayReturn, o.peer.Counter = random.IntN(2) == 0, o.peer.Counter+1
+		away, isExpired := o.runWithoutPeer(random)
+		isOverdue := o.peer.MayReturn && away > ledger.TombstoneTTL
+		if isExpired && away != ledger.TombstoneTTL || !isExpired && isOverdue {
+			t.Fatalf("expired is %v after %v", isExpired, away)
+		}
+		o.peer.MayReturn, o.peer.Counter = false, o.peer.Counter+1
+		if away > 0 && !isExpired {
+			o.run(settleTime-observeEvery, true, left)
 		}
 	}
 }

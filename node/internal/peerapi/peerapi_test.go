@@ -58,7 +58,7 @@ func TestNoOtherPackageHasSuchNumbers(t *testing.T) {
 // compared with a feature's constant.
 func TestNoOtherPackageComparesVersions(t *testing.T) {
 	allowed := []string{
-		"internal/limit/agreement/upgrade.go: m.Version == 0",                         // only decides whether a member is silent
+		"internal/limit/agreement/upgrade.go: m.Version == 0",          // only decides whether a member is silent
 		"internal/waiting/ownership.go: m.Version == 0",                // a member of unknown version owns no queue
 		"internal/diagnostics/findings/members.go: m.Version < newest", // compares members with each other
 	}

@@ -188,7 +188,8 @@ func (n *count) countAccounts() {
 			if names[name] == nil {
 				names[name] = new(keyName)
 			}
-			if k := names[name]; r.edit.AffectsAccounts() {
+			k := names[name]
+			if r.edit.AffectsAccounts() {
 				k.changed = append(k.changed, r)
 			} else {
 				k.unchanged = append(k.unchanged, r)

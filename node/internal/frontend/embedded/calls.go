@@ -117,7 +117,8 @@ func (e *API) Look(name, text string) (limiter.Bucket, error) {
 	c := newCall(decision.Read, name, text, 1)
 	defer calls.Put(c)
 	if l := e.Decisions.Limit(&c.req); l != nil && l.Sized() { // the bucket that Take uses
-		c.req.Size, c.req.HasSize, c.req.Clamp = limit.Size{Capacity: crdt.MaxCapacity}, true, true
+		c.req.Size = limit.Size{Capacity: crdt.MaxCapacity}
+		c.req.HasSize, c.req.Clamp = true, true
 	}
 	if err := e.doOnOneLimit(c); err != nil {
 		return limiter.Bucket{}, err

@@ -102,35 +102,37 @@ func TestANewTopUpOnAMinorityChangesNothing(t *testing.T) {
 func TestTheStatusOfAnInterruptedTopUpIsTrue(t *testing.T) {
 	for _, yaml := range []string{quotas, withoutStrict} {
 		for _, isLost := range []bool{false, true} {
-			withCluster(t, yaml, func(c *cluster) {
-				responses := make([]string, 20)
-				var all sync.WaitGroup
-				for i := range responses {
-					all.Go(func() { responses[i] = c.third.Send(fmt.Sprint("POST /v1/topup/credits/org", i, "?tokens=5")) })
-					time.Sleep(30 * time.Millisecond)
-				}
-				c.isolate(c.third, true)
-				all.Wait()
-				if !isLost {
-					c.isolate(c.third, false)
-				}
-				time.Sleep(40 * time.Second)
-				for i, response := range responses {
-					want := `"tokens":0,`
-					if strings.HasPrefix(response, "200") {
-						want = `"tokens":5,`
-					}
-					if _, id, isInDoubt := strings.Cut(response, "revoke the ID "); isInDoubt && isLost {
-						c.next.Want(fmt.Sprint("DELETE /v1/topup/credits/org", i, "?id=", strings.Fields(id)[0]), "^200|^404")
-					}
-					c.next.Want(fmt.Sprint("GET /v1/buckets/credits/org", i), want)
-				}
-				for _, status := range []string{"200", "503", "504"} {
-					if !slices.ContainsFunc(responses, func(r string) bool { return strings.HasPrefix(r, status) }) {
-						t.Errorf("no response has the status %s: %q", status, responses)
-					}
-				}
-			})
+			withCluster(t, yaml, func(c *cluster) { interruptTopUps(t, c, isLost) })
+		}
+	}
+}
+
+func interruptTopUps(t *testing.T, c *cluster, isLost bool) {
+	responses := make([]string, 20)
+	var all sync.WaitGroup
+	for i := range responses {
+		all.Go(func() { responses[i] = c.third.Send(fmt.Sprint("POST /v1/topup/credits/org", i, "?tokens=5")) })
+		time.Sleep(30 * time.Millisecond)
+	}
+	c.isolate(c.third, true)
+	all.Wait()
+	if !isLost {
+		c.isolate(c.third, false)
+	}
+	time.Sleep(40 * time.Second)
+	for i, response := range responses {
+		want := `"tokens":0,`
+		if strings.HasPrefix(response, "200") {
+			want = `"tokens":5,`
+		}
+		if _, id, isInDoubt := strings.Cut(response, "revoke the ID "); isInDoubt && isLost {
+			c.next.Want(fmt.Sprint("DELETE /v1/topup/credits/org", i, "?id=", strings.Fields(id)[0]), "^200|^404")
+		}
+		c.next.Want(fmt.Sprint("GET /v1/buckets/credits/org", i), want)
+	}
+	for _, status := range []string{"200", "503", "504"} {
+		if !slices.ContainsFunc(responses, func(r string) bool { return strings.HasPrefix(r, status) }) {
+			t.Errorf("no response has the status %s: %q", status, responses)
 		}
 	}
 }

@@ -62,7 +62,8 @@ func generatePreviewFile(r *rand.Rand) (f previewFile) {
 func (f previewFile) edited(r *rand.Rand) previewFile {
 	f.limits = slices.Clone(f.limits)
 	for range 1 + r.IntN(4) {
-		switch l := &f.limits[r.IntN(len(f.limits))]; r.IntN(9) {
+		l := &f.limits[r.IntN(len(f.limits))]
+		switch r.IntN(9) {
 		case 0:
 			l.name += "x"
 		case 1:
