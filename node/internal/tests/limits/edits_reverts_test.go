@@ -119,10 +119,9 @@ func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
 		t.Run(mistake, func(t *testing.T) {
 			withEdits(t, prepaid, func(e *editor) {
 				e.idle(70 * day) // during the first 70 days, the previous month has the same generation number as a lifetime window
-				e.OK("POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=10")
+				e.OK(`PUT /-/plans/org=Ann {"overrides":{"a":30}}`, "POST /v1/take/a/Ann?cost=10") // a prepaid balance cannot be reset
 				cleared := e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=10m")
-				e.OK(`PUT /-/plans/org=Ann {"overrides":{"a":1}}`) // a prepaid balance cannot be reset
-				e.OK("POST /v1/reset/a/Ann", "DELETE /-/plans/org=Ann", "POST /v1/take/a/Ann?cost=10")
+				e.OK("POST /v1/reset/a/Ann", "DELETE /-/plans/org=Ann", "POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=10")
 				time.Sleep(time.Second)
 				settled, late := e.idOf("POST /v1/reserve/a/Ann?cost=30&ttl=10m"), e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=30s")
 				e.idOf("POST /v1/reserve/a/Ann?cost=15&ttl=30s")

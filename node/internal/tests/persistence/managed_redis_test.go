@@ -39,7 +39,7 @@ func newSecrets(t *testing.T) secrets {
 }
 
 func (s secrets) read(section string) (config.Config, error) {
-	c, _, err := config.Read(s.write("edge.yaml", "version: 1\nlimits: [{name: api, capacity: 1, refill_rate: 1}]\npersist:\n  redis: "+section+"\n"))
+	c, _, err := config.Read(s.write("edge.yaml", "version: 1\nlimits: [{name: api, capacity: 1, refill_rate: 1}]\npersist:\n  redis: "+section+"\ncluster: managed\n"))
 	return c, err
 }
 

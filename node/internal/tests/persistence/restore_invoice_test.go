@@ -61,7 +61,7 @@ func TestAResetInABackupAndItsRetryClearTheSameUsageOnce(t *testing.T) {
 			net.Cut(o.Addr, lost.Addr)
 		}
 		lost.OK(invoice + "&confirm=none")
-		file := lost.Do("GET /-/backup", "")
+		file := lost.Do("GET /-/backup?partial=true", "")
 		time.Sleep(time.Minute)
 		a.OK(invoice, "POST /v1/take/api/ann?cost=30")
 		restore(file, a)

@@ -89,7 +89,7 @@ func TestRestoreCountsAnUnappliedSettlementOnce(t *testing.T) {
 		for _, request := range settlements {
 			a.Want(request, `"applied":false`)
 		}
-		first := a.Do("GET /-/backup", "")
+		first := a.Do("GET /-/backup?partial=true", "")
 		harness.Partition(net, false, a.Machine, primary[1].Machine, primary[2].Machine)
 		time.Sleep(15 * time.Second)
 		second := a.Do("GET /-/backup", "")

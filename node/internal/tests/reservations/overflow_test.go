@@ -21,7 +21,7 @@ plans: {pro: {a: 50}}`
 		n.OK("POST /v1/charge/a/first?usd=3") // this bucket has too much usage to be evicted
 
 		id := fixture.IDOf(n.Do("POST /v1/reserve/a/ann?usd=0", ""))
-		n.OK(`PUT /-/plans/org=ann {"plan":"pro"}`, "POST /v1/settle/"+id+"?usd=4")
+		n.OK(`PUT /-/plans/org=ann?confirm=none {"plan":"pro"}`, "POST /v1/settle/"+id+"?usd=4")
 		wantUsed(nodes, "a/ann", 4)
 
 		id = fixture.IDOf(n.Do("POST /v1/reserve/a/bob?usd=0", ""))
@@ -78,7 +78,7 @@ func (c crowded) reserve(target string, usd int, ttl string) (id string) {
 
 // admit gives ann a bucket of her own, with a usage of 20.
 func (c crowded) admit() {
-	c.nodes[0].OK(`PUT /-/plans/org=ann {"plan":"pro"}`, "POST /v1/take/a/ann?usd=20")
+	c.nodes[0].OK(`PUT /-/plans/org=ann?confirm=none {"plan":"pro"}`, "POST /v1/take/a/ann?usd=20")
 	time.Sleep(time.Second)
 }
 
