@@ -135,6 +135,9 @@ func (n *Node) facts() *findings.State {
 		if n.Drift(l.Name) {
 			s.Drift = append(s.Drift, l.Name)
 		}
+		if isBounded(l) && l.Held.Load() >= int64(l.MaxBuckets) {
+			s.Denying = append(s.Denying, l.Name)
+		}
 	}
 	return s
 }
@@ -228,3 +231,6 @@ func (n *Node) firstStrictObstacle() string {
 	s.Outage = outageFacts(n.strict.FirstLogWaitsFor())
 	return findings.StrictUnavailable(s)
 }
+
+// isBounded reports whether a limit denies requests for new keys once it is at max_buckets.
+func isBounded(l *limit.Limit) bool { return l.DeniesNewKeys() && !l.Shadow && !l.InFlight }

@@ -79,6 +79,7 @@ func diagnose(s *State) []finding {
 	}
 	d.checkStores(isStarted)
 	d.checkMemory()
+	d.checkDenying()
 	d.checkCertificates()
 	d.checkCallers()
 	d.checkSettings()

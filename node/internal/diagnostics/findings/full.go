@@ -27,6 +27,16 @@ type FullLimit struct {
 	IsBounded bool // it is at max_buckets, so that decides what its new keys get
 }
 
+func (d *diagnosis) checkDenying() {
+	if len(d.Denying) > 0 {
+		d.add(finding{
+			id: "limit_full", severity: warning, alert: "OpenClawStrictLimitFull", nodes: []string{d.Node},
+			problem: "new keys of " + list(d.Denying) + " are denied, because max_buckets is reached",
+			action:  "raise max_buckets and version, and reload; if the keys are invented, block their source too",
+		})
+	}
+}
+
 func (d *diagnosis) checkMemory() {
 	m := d.Shortage
 	if m == nil {

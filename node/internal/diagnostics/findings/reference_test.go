@@ -38,6 +38,7 @@ var meanings = map[string]string{
 	"disk_slow":            "A member's disk syncs slowly.",
 	"failover":             "Failover to backup buckets is on.",
 	"jwt":                  "Some JSON Web Tokens may not count.",
+	"limit_full": "A strict limit or a quota of one token is at `max_buckets`, and denies new keys.",
 	"limits_withheld":      "New limits have not been sent to peers.",
 	"link_failing":         "Gossip fails between two running nodes.",
 	"member_stopped":       "A member has stopped cleanly.",

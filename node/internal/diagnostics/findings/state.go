@@ -68,6 +68,7 @@ type State struct {
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
 	Shortage *Shortage // nil unless the node is near --max-memory
+	Denying []string // the limits that are at max_buckets, and so deny new keys
 
 	Rejected    rejections.Causes
 	Expiring    []expiry.Notice

@@ -40,6 +40,7 @@ func TestAFullQuotaOfOneTokenDeniesNewKeys(t *testing.T) {
 		}
 		e.Want("POST /v1/take/a/late", `^429 .*"reason":"undecided"`)
 		e.Want("POST /v1/reserve/a/late", `^429 .*"reason":"undecided"`)
+		e.Want("GET /v1/cluster", `"limit_full".*new keys of a are denied`)
 		e.OK("POST /v1/charge/a/charged", `PUT /-/plans/org=paying {"overrides":{"a":2}}`, "POST /v1/take/a/paying")
 		used = append(used, "charged")
 		if page := e.Server().Page(); !strings.Contains(page, `openclaw_strict_no_room_total{bucket="a"} 402`) {
@@ -52,6 +53,9 @@ func TestAFullQuotaOfOneTokenDeniesNewKeys(t *testing.T) {
 		wantOfferUsed(e.Operator, used)
 		e.edit(offer + "1000")
 		e.OK("POST /v1/take/a/late")
+		if status := e.Do("GET /v1/cluster", ""); strings.Contains(status, "limit_full") {
+			e.T.Errorf("the limit has room, but: %s", status)
+		}
 	})
 }
 

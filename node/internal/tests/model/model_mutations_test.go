@@ -82,7 +82,7 @@ var mutations = []mutation{
 	{"end an override", plansFile, "stored.AsOf(cmp.Or(at, now))", "stored.AsOf(cmp.Or(at, now-now))"},
 	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
 	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
-	{"reset the lockout", resetFile, "ResetLockout(n, l, key)", ""},
+	{"reset the lockout", resetFile, "n.ResetLockout(l, key)", ""},
 	{"reset no global limit of a group", "internal/decision/reset.go", "return len(l.Keys) == 0", "return false"},
 	{"reset estimates", resetFile, "b.NoteReset(now)", "_ = now"},
 	{"reset only the lockout", "internal/decision/reset.go", "if req.LockoutOnly {", "if false {"},
