@@ -30,6 +30,6 @@ type Restored struct {
 	Stored  bool      `json:"stored"`  // false: the node has no store
 
 	Dropped       int      `json:"dropped"`                  // the number of items that the node discarded during the restore, for example at max_buckets
-	UnknownLimits []string `json:"unknown_limits,omitempty"` // the limits, and plans as "plan NAME", whose data the config leaves without effect
+	UnknownLimits []string `json:"unknown_limits,omitempty"` // the limits, "plan NAME" and "key NAME", whose data the config leaves without effect
 	Lacks         string   `json:"lacks,omitempty"`          // what the node that made the backup lacked
 }

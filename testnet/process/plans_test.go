@@ -57,7 +57,7 @@ func TestACustomerChangesPlans(t *testing.T) {
 	network.Cut(0, 2)
 	network.Cut(1, 2)
 	time.Sleep(2 * time.Second)
-	change(t, nodes[2], "plan=pro&blocked=unpaid")
+	change(t, nodes[2], "plan=pro&blocked=unpaid&confirm=none")
 	time.Sleep(time.Second) // the clocks of busy nodes may differ by about 50 ms
 	change(t, nodes[0], "plan=max")
 	holds(nodes[1], 90000, 101)

@@ -239,7 +239,7 @@ func (c *restoreCmd) Run(s *session) error {
 	}
 	var unknown, dropped error
 	if len(got.UnknownLimits) > 0 {
-		unknown = fmt.Errorf("the backup contains limits that are not in the config, or have another window or key there: %s\n"+
+		unknown = fmt.Errorf("the backup contains limits, plans or keys that are not in the config, or have another window or key there: %s\n"+
 			"Their data is not in effect; define them as in the backup's cluster, and restore again with --merge", strings.Join(got.UnknownLimits, ", "))
 	}
 	if got.Dropped > 0 {

@@ -72,7 +72,7 @@ func (c *failoverCmd) Run(s *session) error {
 }
 
 type snapshotCmd struct {
-	AcceptLoss bool `help:"Give up the data of this node's damaged or missing files, so that exports succeed without it."`
+	AcceptLoss bool `help:"Give up the data of this node's damaged or missing files, and the usage for which lifetime quotas had no room, so that exports succeed."`
 }
 
 func (*snapshotCmd) Help() string {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/internal/lifecycle"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 	"github.com/openclaw/edge/node/internal/replica"
+	"github.com/openclaw/edge/node/internal/settings/datachange"
 	"github.com/openclaw/edge/node/internal/storage"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/accountlog"
@@ -163,9 +165,15 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 			}
 		}
 	}
+	accountKeys := map[string]bool{}
 	for _, b := range batches {
 		if b.Kind == recordsKind {
-			_ = ledger.Each(b.Data, func(r ledger.Record) { n.inspectRecord(r, &all) }) // mergeBackup reports the error
+			_ = ledger.Each(b.Data, func(r ledger.Record) { n.inspectRecord(r, &all, accountKeys) }) // mergeBackup reports the error
+		}
+	}
+	for key := range accountKeys {
+		if !hasKey(n.InForce().Set, key) && (all.Limits == nil || hasKey(all.Limits, key)) {
+			all.Unused["key "+key] = true
 		}
 	}
 	done.Buckets = all.Buckets
@@ -174,8 +182,9 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 }
 
 // inspectRecord adds the limits and plans to all.Unused that a top-up or an account needs and the
-// config lacks, unless the backup's own config lacked them too.
-func (n *Node) inspectRecord(r ledger.Record, all *store.Contents) {
+// config lacks, unless the backup's own config lacked them too. It adds the key name of a plan or a
+// block to keys.
+func (n *Node) inspectRecord(r ledger.Record, all *store.Contents, keys map[string]bool) {
 	needs := func(name string) {
 		if n.Find(name) == nil && (all.Limits == nil || all.Limits.Find(name) != nil) {
 			all.Unused[name] = true
@@ -191,11 +200,19 @@ func (n *Node) inspectRecord(r ledger.Record, all *store.Contents) {
 			}
 		}
 		plan := r.Plan.Value
+		if plan != "" || r.Block.Value != "" {
+			key, _, _ := strings.Cut(r.Name, "=")
+			keys[key] = true
+		}
 		isUnknown := plan != "" && !n.HasPlan(plan)
 		if isUnknown && (all.Limits == nil || hasPlan(all.Limits, plan)) {
 			all.Unused["plan "+plan] = true
 		}
 	}
+}
+
+func hasKey(set *crdt.Set, name string) bool {
+	return slices.ContainsFunc(datachange.KeyNames(set.Limits), func(key string) bool { return strings.EqualFold(key, name) })
 }
 
 func hasPlan(set *crdt.Set, name string) bool {

@@ -24,9 +24,14 @@ func (n *Node) apiConfig() httpapi.Config {
 		Waits: n.waits, Denials: n.denials, Status: n.status, Tokens: n.tokens, Audit: n.audit,
 		Cluster: n.Cluster, Stats: n.shown, State: n.State,
 		Forget: n.Forget, ForgetWarning: n.membership.ForgetWarning, PauseRefill: n.SetRefillPaused,
-		Gap: n.completeness.Gap, AcceptLoss: func() { n.storage.EndLoss("accepted by an operator") },
+		Gap: n.completeness.Gap, AcceptLoss: n.acceptLoss,
 		Snapshot: n.Snapshot, Backup: n.writeBackup, ReadBackup: n.readBackup, Room: n.memory.Room,
 	}
+}
+
+func (n *Node) acceptLoss() {
+	n.storage.EndLoss("accepted by an operator")
+	n.Limiter.Store().AcceptLosses()
 }
 
 // newJudge creates the part that accepts or rejects the limits of a config file.

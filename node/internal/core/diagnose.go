@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/diagnostics/findings"
 	"github.com/openclaw/edge/node/internal/diagnostics/status"
 	"github.com/openclaw/edge/node/internal/lifecycle"
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/internal/strict/stream"
@@ -135,7 +136,7 @@ func (n *Node) facts() *findings.State {
 		if n.Drift(l.Name) {
 			s.Drift = append(s.Drift, l.Name)
 		}
-		if isBounded(l) && l.Held.Load() >= int64(l.MaxBuckets) {
+		if deniesWhenFull(l) && isBounded(l) {
 			s.Denying = append(s.Denying, l.Name)
 		}
 	}
@@ -232,5 +233,5 @@ func (n *Node) firstStrictObstacle() string {
 	return findings.StrictUnavailable(s)
 }
 
-// isBounded reports whether a limit denies requests for new keys once it is at max_buckets.
-func isBounded(l *limit.Limit) bool { return l.DeniesNewKeys() && !l.Shadow && !l.InFlight }
+// deniesWhenFull reports whether a limit denies requests for new keys once it is at max_buckets.
+func deniesWhenFull(l *limit.Limit) bool { return l.DeniesNewKeys() && !l.Shadow && !l.InFlight }

@@ -124,7 +124,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		if d := c.node.Find(l.Name); d != nil && d.CountWhen != nil {
 			counter(descCounted, float64(l.Counted), l.Name)
 		}
-		if d := c.node.Find(l.Name); d != nil && isBounded(d) {
+		if d := c.node.Find(l.Name); d != nil && deniesWhenFull(d) {
 			gauge(descMaxBuckets, float64(d.MaxBuckets), l.Name)
 			counter(descNoRoom, float64(l.NoRoom), l.Name)
 		}

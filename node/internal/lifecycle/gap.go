@@ -56,7 +56,7 @@ func (g Gap) Explain() (cause, remedy string) {
 		"start or reconnect "+g.Lagging+"; if a member is gone for good, run: openclaw-edge forget NAME")
 	add(g.Strict, "reaches no leader of strict limits", "run openclaw-edge status for the reason")
 	add(g.Evicted, "lacks keys of that window, whose usage was evicted or counted in overflow buckets",
-		"raise the limit's max_buckets or --max-memory, so that later windows are whole")
+		"raise the limit's max_buckets or --max-memory, so that later windows are whole; for a lifetime quota, then run: openclaw-edge snapshot --accept-loss")
 	if causes == nil {
 		return "", ""
 	}

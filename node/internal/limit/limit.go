@@ -78,7 +78,7 @@ type Limit struct {
 type Counts struct {
 	Held     atomic.Int64  // the number of buckets on this node
 	Repeated atomic.Uint64 // denials answered without a bucket, mostly repeats of the last one (see node/internal/store/refusal)
-	HasLost  atomic.Bool   // this node has discarded usage of a quota's window for lack of room
+	HasLost  atomic.Bool   // since the last sweep, this node has discarded usage of a quota for lack of room
 	_        [44]byte
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/frontend/connmem"
 	"github.com/openclaw/edge/node/internal/frontend/envoy"
@@ -78,5 +79,6 @@ func (s *Server) NewFrontEnds() (FrontEnds, error) {
 func (s *Server) ReloadFrom(path string, force bool) (api.Reloaded, error) {
 	r := &reloader{Config: s.Config, report: s.report, file: path}
 	r.Applier.Applied.RatingsLimit = s.API.Ratings.RatingsLimit()
+	r.Applier.Applied.Cluster = config.Default().Cluster
 	return r.onRequest(force)
 }

@@ -31,23 +31,64 @@ func (s *Store) markLosses() {
 		return
 	}
 	for _, l := range s.active.Load().bySeries {
-		if !l.HasLost.Load() {
-			continue
+		if l.HasLost.Load() {
+			s.markLoss(l)
 		}
-		b := s.Open(l, limit.LossKey, Admit)
-		if b.Bucket != nil && b.ResetAt() == 0 {
-			b.Advance(&l.Definition, l.Reading())
-			b.NoteReset(s.now().UnixMilli()) // content that all releases pass on, and that adds no usage
-		}
-		b.Close()
 	}
 }
+
+// settleLosses is markLosses, after which NoteLoss notices a quota's next loss again.
+func (s *Store) settleLosses() {
+	for _, l := range s.active.Load().bySeries {
+		if s.draft == nil && l.HasLost.Load() && s.markLoss(l) {
+			l.HasLost.Store(false)
+		}
+	}
+}
+
+// markLoss reports whether the window of l now has the mark.
+func (s *Store) markLoss(l *Limit) bool {
+	b := s.Open(l, limit.LossKey, Admit)
+	defer b.Close()
+	if b.Bucket != nil && !isLossMark(b.Bucket) {
+		b.Advance(&l.Definition, l.Reading())
+		b.NoteReset(max(s.now().UnixMilli(), b.CreditedAt()))
+	}
+	return b.Bucket != nil
+}
+
+// isLossMark reports whether a loss is later than its acceptance. They are noted as the times of a
+// reset and of a credit, which all releases pass on, and which add no usage.
+func isLossMark(b *crdt.Bucket) bool { return b.ResetAt() > 0 && b.ResetAt() == b.CreditedAt() }
 
 // hasLossMark reports whether the window of l has the mark.
 func (s *Store) hasLossMark(l *Limit) bool {
 	b := s.lockRow(l, limit.LossKey)
 	defer b.unlock()
-	return b.entry != nil
+	return b.entry != nil && isLossMark(&b.Bucket)
+}
+
+// AcceptLosses gives up the usage for which lifetime quotas had no room, on all nodes. The loss of
+// another quota ends with its window.
+func (s *Store) AcceptLosses() {
+	s.settleLosses()
+	for _, l := range s.InForce().All {
+		if l.Window != crdt.Lifetime || !s.LacksKeys(l) {
+			continue
+		}
+		for i := range limit.OverflowBuckets {
+			b := s.Open(l, limit.OverflowKeyAt(i), Find)
+			if b.Bucket != nil {
+				b.Reset(&l.Definition, l.Reading())
+			}
+			b.Close()
+		}
+		b := s.Open(l, limit.LossKey, Find)
+		if b.Bucket != nil {
+			b.NoteCredit(max(s.now().UnixMilli(), b.ResetAt()+1))
+		}
+		b.Close()
+	}
 }
 
 // LacksKeys reports whether a quota's window has usage that is in no key's own bucket: some node has

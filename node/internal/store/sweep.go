@@ -42,7 +42,7 @@ type sweep struct {
 // it. The buckets of the windows that were current when it went missing are kept too, because this
 // node's time of day may be wrong, and those windows may not have ended.
 func (s *Store) Sweep(i int, coordinates bool) {
-	s.markLosses()
+	s.settleLosses()
 	if !s.CaughtUp() || !s.editing.TryLock() {
 		return // plans or limits are still changing
 	}

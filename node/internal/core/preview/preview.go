@@ -6,6 +6,7 @@
 package preview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -62,9 +63,25 @@ func (c *Counter) Count(before, after *crdt.Set, edits []datachange.Edit) (figur
 	n.countGrants()
 	n.countAccounts()
 	for i := range edits {
-		figures = append(figures, n.rows[edits[i].Old.Name].LimitPreview)
+		r := n.rows[edits[i].Old.Name]
+		r.noteFull()
+		figures = append(figures, r.LimitPreview)
 	}
 	return figures, nil
+}
+
+// noteFull says so if a lower max_buckets leaves no room for new keys.
+func (r *row) noteFull() {
+	if r.next == nil || r.next.Series != r.was.Series || r.next.MaxBuckets >= r.was.MaxBuckets {
+		return
+	}
+	held, effect := r.was.Held.Load(), "evict others or share overflow buckets"
+	if r.next.DeniesNewKeys() {
+		effect = "are denied"
+	}
+	if held >= int64(r.next.MaxBuckets) {
+		r.Changes = []string{fmt.Sprintf("it is full at once, with %d buckets, so new keys %s", held, effect)}
+	}
 }
 
 // keeps reports whether a bucket of the window of l, which is r.was or its previous window, counts

@@ -113,8 +113,10 @@ func (d *diagnosis) checkSettings() {
 		problem: "the config file could not be loaded, so the previous config remains active", action: "the log says why, and what to do",
 	})
 	restart := "restart one node at a time, and wait until it is ready"
+	drift := "copy the latest file to this node; if this file is the latest, raise its version and reload"
 	if d.FileRejected {
 		restart = "correct the file first, or the node may not start again"
+		drift = "correct the file as the finding config_rejected says, or copy the latest file to this node"
 	}
 	add(len(d.NeedRestart) > 0, finding{
 		id: "restart_pending", severity: warning,
@@ -125,7 +127,7 @@ func (d *diagnosis) checkSettings() {
 	add(len(d.Drift) > 0, finding{
 		id: "config_drift", severity: warning, alert: "OpenClawConfigDrift", after: 10 * time.Second,
 		problem: "this node's config file differs from the active limits: " + list(d.Drift),
-		action:  "copy the latest file to this node; if this file is the latest, raise its version and reload",
+		action:  drift,
 	})
 	add(d.HasJWTProblems, finding{
 		id: "jwt", severity: warning, alert: "OpenClawJWTMismatch",

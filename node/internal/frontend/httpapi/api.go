@@ -96,7 +96,7 @@ type Config struct {
 	// Gap catches up with the cluster, and returns what an export would still lack. isStrict says
 	// that it needs the decisions of strict limits. If it is nil, an export lacks nothing.
 	Gap        func(ctx context.Context, isStrict bool) lifecycle.Gap
-	AcceptLoss func() // ends lifecycle.Gap.Damaged for this node
+	AcceptLoss func() // ends lifecycle.Gap.Damaged for this node, and Evicted for lifetime quotas
 
 	ForgetWarning func(node string) string // what Forget can lose now, or ""; optional
 

@@ -1351,7 +1351,7 @@ paths:
         "200":
           description: >-
             The backup is merged. cluster, node and time say where and when it was made.
-            Some of its data is not in effect if dropped is above 0, or if unknown_limits names limits or plans that the config lacks or defines differently.
+            Some of its data is not in effect if dropped is above 0, or if unknown_limits names limits, plans or keys that the config lacks or defines differently.
           content:
             application/json:
               schema:
@@ -1446,7 +1446,7 @@ paths:
       security: *operator
       parameters:
         - {name: X-RateLimit-Timeout, in: header, description: "The milliseconds that the snapshot may take, if more than 20,000.", schema: *integer}
-        - {name: accept_loss, in: query, description: "Give up the data of this node's damaged or missing files, so that exports succeed without it.", schema: *boolean}
+        - {name: accept_loss, in: query, description: "Give up the data of this node's damaged or missing files, and the usage for which lifetime quotas had no room, so that exports succeed.", schema: *boolean}
       responses:
         "200":
           description: Everything before this request is stored.

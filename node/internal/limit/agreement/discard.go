@@ -33,6 +33,10 @@ type discardState struct {
 	Listed  []string     `json:"listed,omitempty"` // by the file of Edition, which may be a peer's
 	Own     []string     `json:"own,omitempty"`    // by the last file that this node has accepted
 
+	// Unproven is the list of the file with which the node started on an empty disk. Only a peer can
+	// tell whether the previous file lacked those names.
+	Unproven []string `json:"unproven,omitempty"`
+
 	// Untried is the file that the node enforces during a trial. If the node restarts, its saved
 	// limits are that file's, and nobody has judged them.
 	Untried crdt.Edition `json:"untried,omitzero"`
@@ -50,7 +54,7 @@ func (d *discards) get() discardState { return d.update(func(*discardState) {}) 
 // SaveState implements storage.LocalState.
 func (a *Agreement) SaveState() []byte {
 	s := a.discards.get()
-	if len(s.Listed)+len(s.Own) == 0 && s.Untried == (crdt.Edition{}) {
+	if len(s.Listed)+len(s.Own)+len(s.Unproven) == 0 && s.Untried == (crdt.Edition{}) {
 		return nil
 	}
 	saved, _ := json.Marshal(s) // it has only numbers and strings
@@ -70,7 +74,7 @@ func (a *Agreement) AnswerDiscards([]byte) ([]byte, error) { return json.Marshal
 func (a *Agreement) noteAccepted(file *crdt.Set, list []string) {
 	active := a.InForce()
 	a.discards.update(func(s *discardState) {
-		s.Own = list
+		s.Own, s.Unproven = list, nil
 		if file.Edition.Version() == active.Edition.Version() && file.Same(active) {
 			s.Edition, s.Listed = active.Edition, list
 		}
@@ -83,6 +87,7 @@ func (a *Agreement) forgetUnlisted(list []string) {
 	a.discards.update(func(s *discardState) {
 		s.Listed = slices.DeleteFunc(slices.Clone(s.Listed), isUnlisted)
 		s.Own = slices.DeleteFunc(slices.Clone(s.Own), isUnlisted)
+		s.Unproven = slices.DeleteFunc(slices.Clone(s.Unproven), isUnlisted)
 	})
 }
 
@@ -98,7 +103,11 @@ func (a *Agreement) excuses(e *edit, limit string) bool {
 	}
 	s := a.discards.get()
 	isKnown := s.Edition == e.working.Edition
-	isStale := slices.Contains(s.Own, limit) || isKnown && slices.Contains(s.Listed, limit)
+	previous := s.Unproven
+	if isKnown {
+		previous = s.Listed
+	}
+	isStale := slices.Contains(s.Own, limit) || slices.Contains(previous, limit)
 	return slices.Contains(e.discard, limit) && !isStale && (isKnown || e.hasAsked)
 }
 

@@ -42,7 +42,7 @@ func (a *Agreement) Preview(f File) (api.Preview, error) {
 // withChanges adds the changes to the figures of each limit, and a row for each new limit.
 func withChanges(limits []api.LimitPreview, changes map[string][]string) []api.LimitPreview {
 	for i := range limits {
-		limits[i].Changes = changes[limits[i].Name]
+		limits[i].Changes = append(changes[limits[i].Name], limits[i].Changes...)
 		delete(changes, limits[i].Name)
 	}
 	for name, added := range changes {

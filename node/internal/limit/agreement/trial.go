@@ -64,6 +64,7 @@ func (a *Agreement) Start(f File, isMember bool, saved *crdt.Set) (isPending boo
 	if saved != nil {
 		a.compareFile(saved)
 	} else {
+		a.discards.update(func(s *discardState) { s.Unproven = f.Discard })
 		a.updateStandIn()
 	}
 	return true

@@ -38,6 +38,11 @@ func (a *Applier) Apply(c *config.Config, force bool) (warnings []string, err er
 	if err := next.Check(); err != nil {
 		return nil, err
 	}
+	if next.Cluster != a.Judge.Settings.Cluster {
+		if err := next.CheckDataDir(); err != nil {
+			return nil, err
+		}
+	}
 	file := fileOf(c)
 	if err := a.Judge.Limits.Check(file, force); err != nil {
 		return nil, err
@@ -95,6 +100,9 @@ func (a *Applier) atNextStart(c *config.Config) *config.Config {
 	}
 	if c.APIRequireToken != a.Applied.APIRequireToken || c.APIAllowAnonymous != a.Applied.APIAllowAnonymous {
 		next.APIRequireToken, next.APIAllowAnonymous = c.APIRequireToken, c.APIAllowAnonymous
+	}
+	if c.Cluster != a.Applied.Cluster {
+		next.Cluster = c.Cluster
 	}
 	if c.TLS.ClientCA != a.Applied.TLS.ClientCA {
 		next.TLS.ClientCA = c.TLS.ClientCA

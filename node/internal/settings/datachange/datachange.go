@@ -61,6 +61,9 @@ func Between(before, after []crdt.Definition) (changes []Change) {
 	return changes
 }
 
+// KeyNames returns the names of all keys that the limits have.
+func KeyNames(limits []crdt.Definition) []string { return catalogOf(limits).keys }
+
 // catalog lists the limits, keys and plans that customer data can refer to, each sorted by name.
 type catalog struct {
 	limits      []*crdt.Definition

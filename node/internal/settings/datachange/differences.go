@@ -16,9 +16,12 @@ func Differences(before, after *crdt.Set) map[string][]string {
 	note := func(d *crdt.Definition, changes ...string) {
 		name, plan, isEntry := d.OfPlan()
 		for _, change := range changes {
-			if isEntry {
+			switch {
+			case isEntry && name == "": // a plan that sets no limit
+				all["plan "+plan] = append(all["plan "+plan], change)
+			case isEntry:
 				all[name] = append(all[name], "in plan "+plan+": "+change)
-			} else {
+			default:
 				all[d.Name] = append(all[d.Name], change)
 			}
 		}
@@ -89,6 +92,9 @@ func differencesOf(old, next *crdt.Definition) (changes []string) {
 	}
 	if !slices.Equal(old.Exempt, next.Exempt) {
 		changes = append(changes, fmt.Sprintf("exempt changes from %d to %d networks", len(old.Exempt), len(next.Exempt)))
+	}
+	if changes == nil && old.Zone != next.Zone {
+		return []string{"time_zone changes, without effect"}
 	}
 	if changes == nil {
 		return []string{"a setting of another release changes"}

@@ -198,6 +198,27 @@ func TestANameThatStaysInDiscardExcusesNoLaterEdit(t *testing.T) {
 	})
 }
 
+func TestAnEmptyDiskDoesNotMakeANameInDiscardNew(t *testing.T) {
+	paidStory(t, 1, func(_ *memnet.Network, nodes []*harness.Operator) {
+		o := nodes[0]
+		o.Stop()
+		o.Config.Stores = &config.Stores{Primary: fixture.NewSharedStore(t)}
+		o.Start()
+		mustReloadFile(o, 2, inZone("monthly", "Asia/Tokyo"))
+		o.OK("POST /v1/take/monthly/acme?cost=900")
+		time.Sleep(time.Minute)
+
+		later := inZone("monthly", "Asia/Dubai")
+		stopForFile(o, 3, later)
+		o.Config.DataDir = nodetest.Disk(t)
+		o.Start()
+		wantFault(o, "monthly@3")
+		wantReloadError(o, 3, later, "`discard: [monthly@3]`")
+		o.ExpectLevel(o.Config.Node, "monthly", "acme", 100, 0)
+		mustReloadFile(o, 3, inZone("monthly@3", "Asia/Dubai"))
+	})
+}
+
 func TestAMinorityEditsOnlyLimitsThatHoldNoPayments(t *testing.T) {
 	paidStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 		first := nodes[0]
@@ -205,5 +226,12 @@ func TestAMinorityEditsOnlyLimitsThatHoldNoPayments(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		wantReloadError(first, 2, paidWith("", "name: unused", "name: other"), "cannot tell")
 		mustReloadFile(first, 2, paidWith("", "name: burst", "name: other"))
+	})
+}
+
+func TestAReloadRejectsAClusterNameThatTheStartWould(t *testing.T) {
+	paidStory(t, 1, func(_ *memnet.Network, nodes []*harness.Operator) {
+		wantReloadError(nodes[0], 2, "cluster: renamed\n"+paidWith(""), `is configured for cluster "renamed"`)
+		wantVersion(nodes[0], 1)
 	})
 }

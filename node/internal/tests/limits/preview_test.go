@@ -266,3 +266,16 @@ func TestAPreviewFollowsSpendingChainsAndVersions(t *testing.T) {
 		nodes[1].Want(`POST /-/preview {"limits":"AAAA"}`, "^400 .*cannot read the limits")
 	})
 }
+
+func TestAPreviewSaysThatALimitWouldBeFull(t *testing.T) {
+	const offer = "capacity: 1, window: lifetime, max_buckets: "
+	harness.Story(t, 1, limitA(offer+"1000"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		takeAsNewKeys(nodes[0], "key-", 600)
+		for size, want := range map[string]bool{"600": true, "601": false} {
+			changes := previewOf(nodes[0], harness.AccountsFile(2, limitA(offer+size))).Limits[0].Changes
+			if slices.Contains(changes, "it is full at once, with 600 buckets, so new keys are denied") != want {
+				t.Errorf("max_buckets: %s has the changes %q", size, changes)
+			}
+		}
+	})
+}

@@ -124,6 +124,34 @@ func TestTheExportOfAWindowThatLacksKeysIsPartial(t *testing.T) {
 	}
 }
 
+func TestTheLossOfALifetimeQuotaCanBeAccepted(t *testing.T) {
+	const lifetime = "capacity: 10, window: lifetime, max_buckets: "
+	for name, cost := range map[string]int{"evicted": 1, "shared": 2} {
+		t.Run(name, func(t *testing.T) {
+			harness.Story(t, 3, limitA(lifetime+"500"), func(_ *memnet.Network, nodes []*harness.Operator) {
+				wantExports := func(want string) {
+					t.Helper()
+					time.Sleep(time.Minute)
+					for _, o := range nodes {
+						o.Want("GET /-/usage?limit=a", want)
+					}
+				}
+				for round := range 2 {
+					for i := range 1500 {
+						nodes[0].Do(fmt.Sprintf("POST /v1/take/a/%d-%d?cost=%d", round, i, cost), "")
+					}
+					nodes[0].Reload(2+round, limitA(lifetime+fmt.Sprint(1000*(round+1))))
+					wantExports("^503 .*--accept-loss")
+					nodes[1].OK("POST /-/snapshot?accept_loss=true")
+					wantExports("^200 ")
+				}
+				harness.RestartAfter(time.Hour, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+				wantExports("^200 ")
+			})
+		})
+	}
+}
+
 func TestALossInOneWindowDoesNotConcernTheNext(t *testing.T) {
 	harness.Story(t, 1, limitA("capacity: 10, window: minute, max_buckets: 500"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		takeAsNewKeys(nodes[0], "key-", 1000)

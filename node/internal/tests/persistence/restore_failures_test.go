@@ -70,3 +70,15 @@ func TestARestoreNamesWhatTheConfigLeavesWithoutEffect(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreNamesTheKeyOfABlockThatNoLimitHas(t *testing.T) {
+	const limits = "limits: [{name: logins, key: user, capacity: 5, refill_rate: 1}]"
+	var backup string
+	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK(`PUT /-/plans/user=eve {"blocked":"fraud"}`)
+		backup = nodes[0].Do("GET /-/backup", "")
+	})
+	harness.Story(t, 1, strings.Replace(limits, "user", "org", 1), func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].Want("POST /-/restore "+backup, `^200 .*"unknown_limits":\["key user"\]`)
+	})
+}
