@@ -27,17 +27,12 @@ formatted() {
 }
 
 # golangci-lint includes vet and staticcheck. Its runs share their analysis of the dependencies, which separate programs would repeat.
-# Compiling it takes a minute, so a prebuilt program is preferred. That one cannot load code for a later Go release than it was built with.
 # Each checkout has its own cache: a cached finding has the path of the checkout that it came from, and elsewhere it would ignore its nolint
 # comment, or be dropped as old code.
 golangci() {
 	local -x GOLANGCI_LINT_CACHE
 	GOLANGCI_LINT_CACHE=$tool_cache/lint/$(pwd -P | cksum | cut -d' ' -f1)
-	if [[ $("$golangci_program" version 2>/dev/null) == *"built with $(go env GOVERSION | cut -d. -f1,2)."* ]]; then
-		"$golangci_program" run "$@"
-	else
-		go run "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci_version" run "$@"
-	fi
+	go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0 run "$@"
 }
 
 # first_release_tree prints the ID of a tree that has the first release's files, also at the paths that they have moved to.

@@ -5,7 +5,7 @@ PATH=$tool_cache/kubernetes/bin:$tool_cache/containerd/usr/bin:$PATH:$tool_cache
 
 require_go() {
 	command -v go >/dev/null && return
-	echo 'Go is missing; install Go 1.26 or later from https://go.dev/dl' >&2
+	echo 'Go is missing; install Go 1.27 or later from https://go.dev/dl' >&2
 	exit 1
 }
 
@@ -25,14 +25,10 @@ has_history() { git cat-file -e "$first_release^{commit}" 2>/dev/null; }
 # debug information, so the compiler need not generate it.
 use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath -buildvcs=false -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-w"; }
 
-golangci_version=2.12.2
-golangci_program=$tool_cache/golangci-lint-$golangci_version/bin/golangci-lint
-
 install_linters() {
 	has_python_tools || install_apt python3-{aiohttp,django,django-cors-headers,djangorestframework,fastapi,flask,flask-cors,gevent,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy
 	command -v npm >/dev/null || install_apt nodejs npm
 	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
-	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm node/client/js && install_npm test/consumer) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
 }
 

@@ -29,7 +29,7 @@ jobs:
         stage: [packages, processes, simulator, race, lint, caddy]
     # The test script installs Debian 12's packages as root. Its partition and image tests create network namespaces and containers.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -38,7 +38,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20 # the oldest version that the npm package supports; Debian 12 has 18
+          node-version: 26 # the oldest version that the npm package supports; Debian 12 has 18
       - uses: mamba-org/setup-micromamba@v3 # for Kubernetes, Traefik and Python's openai package, which Debian lacks
         if: inputs.long || matrix.stage == 'lint'
         with:
@@ -68,7 +68,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v5
@@ -83,7 +83,7 @@ jobs:
   vet-macos:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

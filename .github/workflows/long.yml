@@ -17,7 +17,7 @@ jobs:
   explore:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,7 +37,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       TESTNET_NO_SKIPS: "1"
@@ -58,7 +58,7 @@ jobs:
   mutations:
     runs-on: ubuntu-24.04
     timeout-minutes: 330
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     strategy:
       fail-fast: false
       matrix:

@@ -1,8 +1,8 @@
 module github.com/openclaw/edge/testnet/envoy
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.26.8
+toolchain go1.27.5
 
 require (
 	github.com/envoyproxy/go-control-plane/envoy v1.32.4

@@ -19,7 +19,7 @@ const noticesFile = "/usr/share/licenses/openclaw-edge/THIRD_PARTY_NOTICES.txt"
 const programWithDependencies = `
 -- go.mod --
 module example.com/program
-go 1.26.0
+go 1.27.0
 require example.com/library v1.2.3
 replace example.com/library => ./library
 -- main.go --

@@ -80,7 +80,7 @@ func newModule(t *testing.T) string {
 		}
 	}
 	os.Mkdir(filepath.Join(module, "story"), 0o755)
-	os.WriteFile(filepath.Join(module, "go.mod"), []byte("module github.com/openclaw/edge\ngo 1.26\n"), 0o644)
+	os.WriteFile(filepath.Join(module, "go.mod"), []byte("module github.com/openclaw/edge\ngo 1.27\n"), 0o644)
 	os.WriteFile(filepath.Join(module, "story/story_test.go"), []byte(storyTests), 0o644)
 	return module
 }

@@ -28,7 +28,7 @@ func TestRecipesWorkInAnotherModule(t *testing.T) {
   - {name: login, key: ip, capacity: 2, window: lifetime}`})
 	root, err := filepath.Abs("../../..")
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/app\n\ngo 1.26.0\n\nreplace github.com/openclaw/edge => "+root+"\n"), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/app\n\ngo 1.27.0\n\nreplace github.com/openclaw/edge => "+root+"\n"), 0o600))
 	local := strings.NewReplacer("127.0.0.1:8080", builtIn.HTTP, "localhost:3000", addr, "OnFailure: client.FailOpenOnOutage}", "OnFailure: client.FailOpenOnOutage, Timeout: 60e9}")
 	for _, file := range []string{"node/client/testdata/recipes/main.go", "node/client/testdata/recipes/recipes_test.go", "go.sum"} {
 		text, err := os.ReadFile(filepath.Join(root, file))

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.rateLimit = rateLimit;
+const route_1 = require("hono/route");
 const address_js_1 = require("./address.js");
 const describe_js_1 = require("./describe.js");
 const guard_js_1 = require("./guard.js");
@@ -29,7 +30,7 @@ function rateLimit(options) {
         if (options.peer && address)
             incoming.isReplaced = () => (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
         incoming.target = raw?.url ?? target;
-        incoming.appPaths = () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
+        incoming.appPaths = () => [target, (0, describe_js_1.below)(target, (0, route_1.baseRoutePath)(c).replace(/\/\*$/, ""))];
         if (trusts)
             incoming.trustsPeer = () => trusts(incoming.peer);
         if (trusts)

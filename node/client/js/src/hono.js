@@ -1,3 +1,4 @@
+import { baseRoutePath } from "hono/route";
 import { clientBehind, loopback, namesVisitor, networkTest } from "./address.js";
 import { below } from "./describe.js";
 import { denialHeaders, guard } from "./guard.js";
@@ -39,7 +40,7 @@ export function rateLimit(options) {
     incoming.unix = unix;
     if (options.peer && address) incoming.isReplaced = () => namesVisitor(address, onWorkers() ? undefined : peerOf(c));
     incoming.target = raw?.url ?? target;
-    incoming.appPaths = () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
+    incoming.appPaths = () => [target, below(target, baseRoutePath(c).replace(/\/\*$/, ""))];
     if (trusts) incoming.trustsPeer = () => trusts(incoming.peer);
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own

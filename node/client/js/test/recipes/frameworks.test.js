@@ -16,6 +16,7 @@ import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
 import cors from "cors";
 import express from "express";
+import express4 from "express4";
 import { Hono } from "hono";
 import { cors as honoCors } from "hono/cors";
 import Koa from "koa";
@@ -126,7 +127,7 @@ test("a page of another origin reads the 429 and its Retry-After", needsBrowser,
 
 test("a wildcard mount in Express 4 keeps the path", async (t) => {
   const { client, outage } = await connect(t);
-  const app = express().use("*", rateLimit({ client, limit: "site", key: "config", skipPreflight: true }), (req, res) => res.send("hello"));
+  const app = express4().use("*", rateLimit({ client, limit: "site", key: "config", skipPreflight: true }), (req, res) => res.send("hello"));
   await checkSite(await listen(t, http.createServer(app)), outage);
 });
 
