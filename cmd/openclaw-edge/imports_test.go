@@ -18,7 +18,7 @@ var layers = map[string][]string{
 	"gossip":  {"gossip/protocol", "persist/datafile"},
 	"persist": {"persist/...", "crdt/wire"},
 
-	"gossip/protocol": {"crdt/wire"},
+	"gossip/protocol": {"crdt/wire/varint"},
 
 	"node":                      {"crdt/...", "gossip/...", "persist/...", "node/..."}, // TestTheFloorsOfTheNode has the order
 	"node/internal/tests":       {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},

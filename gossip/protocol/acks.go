@@ -75,13 +75,13 @@ func appendAcks(b []byte, a *acks) []byte {
 }
 
 func (r *reader) acks() acks {
-	a := acks{delay: time.Duration(r.uvarint()), newest: r.uvarint()}
-	a.floor = a.newest - r.uvarint()
-	r.bad = r.bad || a.delay < 0 || a.floor > a.newest
-	for range r.count(maxMissing) {
-		m := a.newest - r.uvarint()
+	a := acks{delay: time.Duration(r.Uint()), newest: r.Uint()}
+	a.floor = a.newest - r.Uint()
+	r.Require(a.delay >= 0 && a.floor <= a.newest)
+	for range r.CountUpTo(maxMissing) {
+		m := a.newest - r.Uint()
 		if m > a.newest || m < a.floor || len(a.missing) > 0 && m <= a.missing[len(a.missing)-1] {
-			r.bad = true
+			r.Require(false)
 			return a
 		}
 		a.missing = append(a.missing, m)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // busyPair returns two distant nodes that start no audit by themselves, and a function that changes
@@ -108,9 +110,9 @@ func TestDigestsGolden(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, golden)
 	}
 	for _, isSorted := range []bool{true, false} {
-		r := reader{b: m.encodeDigests()}
-		if got := r.auditDigests(); r.bad == isSorted || !slices.Equal(got.digests, m.digests) {
-			t.Errorf("%x decodes as %x; rejected: %v", m.digests, got.digests, r.bad)
+		r := reader{varint.NewReader(m.encodeDigests())}
+		if got := r.auditDigests(); r.Failed() == isSorted || !slices.Equal(got.digests, m.digests) {
+			t.Errorf("%x decodes as %x; rejected: %v", m.digests, got.digests, r.Failed())
 		}
 		slices.Reverse(m.digests)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"hash/fnv"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // A frame is one message between two nodes, in a packet or, if it is larger, on a stream. Integers are
@@ -104,7 +106,7 @@ func hashName(name string) uint32 {
 func appendHead(b []byte, h *head) []byte {
 	b = append(b, frameFormat, h.flags)
 	b = binary.BigEndian.AppendUint32(b, h.cluster)
-	b = appendBytes(b, h.node)
+	b = varint.AppendBytes(b, h.node)
 	b = binary.BigEndian.AppendUint64(b, h.writer)
 	b = binary.AppendUvarint(b, h.counter)
 	b = binary.BigEndian.AppendUint64(b, h.to)
@@ -113,12 +115,12 @@ func appendHead(b []byte, h *head) []byte {
 	b = appendAcks(b, &h.acks)
 	b = binary.BigEndian.AppendUint64(b, uint64(h.founders))
 	b = binary.BigEndian.AppendUint64(b, h.rosterHash)
-	b = appendBytes(b, h.hears)
-	return appendBytes(b, h.header)
+	b = varint.AppendBytes(b, h.hears)
+	return varint.AppendBytes(b, h.header)
 }
 
 func appendSection(b []byte, k kind, body []byte) []byte {
-	return appendBytes(append(b, byte(k)), body)
+	return varint.AppendBytes(append(b, byte(k)), body)
 }
 
 func appendChecksum(b []byte) []byte {
@@ -132,58 +134,58 @@ func decodeFrame(b []byte) (*frame, error) {
 	if end < 0 || len(b) > MaxFrame || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
 		return nil, ErrGarbage
 	}
-	r := reader{b: b[:end]}
+	r := reader{varint.NewReader(b[:end])}
 	f := new(frame)
 	r.head(&f.head)
-	for last := kind(0); !r.bad && len(r.b) > 0; {
-		k := kind(r.uint(1))
-		s := reader{b: r.bytes(MaxFrame)}
+	for last := kind(0); r.Len() > 0; {
+		k := kind(r.fixed(1))
+		s := reader{varint.NewReader(r.bytes(MaxFrame))}
 		s.section(k, f)
 		outOfOrder := k < last || k == last && k != kindItems
-		r.bad = r.bad || s.bad || len(s.b) > 0 || outOfOrder
+		r.Require(!s.Failed() && s.Len() == 0 && !outOfOrder)
 		last = k
 	}
-	if r.bad {
+	if r.Failed() {
 		return nil, ErrGarbage
 	}
 	return f, nil
 }
 
 func (r *reader) head(h *head) {
-	format := r.uint(1)
-	h.flags = byte(r.uint(1))
-	h.cluster = uint32(r.uint(4))
+	format := r.fixed(1)
+	h.flags = byte(r.fixed(1))
+	h.cluster = uint32(r.fixed(4))
 	h.node = string(r.bytes(MaxName))
-	h.writer = r.uint(8)
-	h.counter = r.uvarint()
-	h.to = r.uint(8)
-	h.seq, h.wall = r.uvarint(), r.uvarint()
+	h.writer = r.fixed(8)
+	h.counter = r.Uint()
+	h.to = r.fixed(8)
+	h.seq, h.wall = r.Uint(), r.Uint()
 	h.acks = r.acks()
-	h.founders, h.rosterHash = founders(r.uint(8)), r.uint(8)
+	h.founders, h.rosterHash = founders(r.fixed(8)), r.fixed(8)
 	h.hears = r.bytes(MaxRoster / 8)
 	h.header = r.bytes(MaxHeader)
 	unknownFormat := format != frameFormat || h.flags&^flagStream != 0
 	noSender := h.node == "" || h.writer == 0
-	r.bad = r.bad || unknownFormat || noSender
+	r.Require(!unknownFormat && !noSender)
 }
 
 func (r *reader) section(k kind, f *frame) {
 	switch k {
 	case kindRoster:
 		f.roster = r.entries()
-		r.bad = r.bad || len(f.roster) == 0 // the sender itself is in its roster
+		r.Require(len(f.roster) > 0) // the sender itself is in its roster
 	case kindSyncRequest:
-		f.syncRequest = r.uint(8)
-		r.bad = r.bad || f.syncRequest == 0
+		f.syncRequest = r.fixed(8)
+		r.Require(f.syncRequest != 0)
 	case kindSyncDone:
-		f.syncDone = r.uint(8)
-		r.bad = r.bad || f.syncDone == 0
+		f.syncDone = r.fixed(8)
+		r.Require(f.syncDone != 0)
 	case kindItems:
-		f.items = append(f.items, r.rest())
+		f.items = append(f.items, r.takeRest())
 	case kindAuditSums:
 		f.auditSums = r.auditSums()
 	case kindAuditReply:
-		f.auditReply = r.rest()
+		f.auditReply = r.takeRest()
 	case kindReport:
 		f.report = r.report()
 	case kindAuditDigests:
@@ -195,6 +197,6 @@ func (r *reader) section(k kind, f *frame) {
 	case kindHandover:
 		f.isHandover = true
 	default: // skip kindAuditDiff, and sections that a later version has added
-		r.b = nil
+		r.takeRest()
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -107,7 +109,7 @@ func TestEveryDamagedFrameIsRefused(t *testing.T) {
 
 func TestLongVarintsAreRefused(t *testing.T) {
 	for _, b := range [][]byte{{0x80, 0}, {0x81, 0}, {0xff, 0x80, 0}} {
-		if r := (reader{b: b}); r.uvarint() != 0 || !r.bad {
+		if r := (reader{varint.NewReader(b)}); r.Uint() != 0 || !r.Failed() {
 			t.Errorf("taken: %x", b)
 		}
 	}
@@ -141,10 +143,10 @@ func FuzzDecodeFrame(f *testing.F) {
 
 // hasAuditDiff reports whether a valid frame without its checksum has that section.
 func hasAuditDiff(b []byte) bool {
-	r := reader{b: b}
+	r := reader{varint.NewReader(b)}
 	r.head(new(head))
-	for len(r.b) > 0 {
-		if kind(r.uint(1)) == kindAuditDiff {
+	for r.Len() > 0 {
+		if kind(r.fixed(1)) == kindAuditDiff {
 			return true
 		}
 		r.bytes(MaxFrame)

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 var (
@@ -168,9 +170,9 @@ func (n *Node) Forget(now time.Time, node string) error {
 // left out. A node that lacks a cluster keeps it, because that node may be its cluster.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
-	r := reader{b: b}
+	r := reader{varint.NewReader(b)}
 	es := r.entries()
-	if r.bad || len(r.b) > 0 {
+	if r.Failed() || r.Len() > 0 {
 		n.drop(DropGarbage)
 		return
 	}

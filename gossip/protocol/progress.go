@@ -23,8 +23,8 @@ func (r *report) encode() []byte {
 }
 
 func (r *reader) report() *report {
-	v := &report{holds: holding(r.uint(1)), progress: r.uvarint(), syncID: r.uint(8), items: r.uvarint(), total: r.uvarint()}
-	r.bad = r.bad || v.holds > holdsAll
+	v := &report{holds: holding(r.fixed(1)), progress: r.Uint(), syncID: r.fixed(8), items: r.Uint(), total: r.Uint()}
+	r.Require(v.holds <= holdsAll)
 	return v
 }
 

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // On the wire, a roster is its entries sorted by node, each:
@@ -118,7 +120,7 @@ func hashEntries(es []Entry) (all, joined uint64) {
 	ha, hj := fnv.New64a(), fnv.New64a()
 	var b []byte
 	for _, e := range es {
-		b = appendBytes(b[:0], e.Node)
+		b = varint.AppendBytes(b[:0], e.Node)
 		b = binary.BigEndian.AppendUint64(b, e.Writer)
 		b = binary.BigEndian.AppendUint64(b, e.Counter)
 		if e.State == Joined {
@@ -132,9 +134,9 @@ func hashEntries(es []Entry) (all, joined uint64) {
 func appendEntries(b []byte, es []Entry) []byte {
 	b = binary.AppendUvarint(b, uint64(len(es)))
 	for _, e := range es {
-		b = appendBytes(b, e.Node)
-		b = appendBytes(b, e.Region)
-		b = appendBytes(b, e.Addr)
+		b = varint.AppendBytes(b, e.Node)
+		b = varint.AppendBytes(b, e.Region)
+		b = varint.AppendBytes(b, e.Addr)
 		b = binary.BigEndian.AppendUint64(b, e.Writer)
 		b = binary.AppendUvarint(b, e.Counter)
 		b = append(b, byte(e.State))
@@ -144,11 +146,11 @@ func appendEntries(b []byte, es []Entry) []byte {
 
 func (r *reader) entries() []Entry {
 	var es []Entry
-	for range r.count(MaxRoster) {
+	for range r.CountUpTo(MaxRoster) {
 		e := Entry{Node: string(r.bytes(MaxName)), Region: string(r.bytes(MaxName)), Addr: string(r.bytes(maxAddr)),
-			Writer: r.uint(8), Counter: r.uvarint(), State: MemberState(r.uint(1))}
-		if r.bad || !e.Valid() || len(es) > 0 && e.Node <= es[len(es)-1].Node {
-			r.bad = true
+			Writer: r.fixed(8), Counter: r.Uint(), State: MemberState(r.fixed(1))}
+		if r.Failed() || !e.Valid() || len(es) > 0 && e.Node <= es[len(es)-1].Node {
+			r.Require(false)
 			return nil
 		}
 		es = append(es, e)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 func entries(t *rapid.T, label string) []Entry {
@@ -83,8 +85,8 @@ func TestAcksListWhatArrived(t *testing.T) {
 					t.Fatalf("frame %d came: %v, and %+v", s, came[s], r)
 				}
 			}
-			wire := reader{b: appendAcks(nil, &r)}
-			if got := wire.acks(); wire.bad || got.newest != r.newest || got.floor != r.floor || !slices.Equal(got.missing, r.missing) {
+			wire := reader{varint.NewReader(appendAcks(nil, &r))}
+			if got := wire.acks(); wire.Failed() || got.newest != r.newest || got.floor != r.floor || !slices.Equal(got.missing, r.missing) {
 				t.Fatalf("%+v is read as %+v", r, got)
 			}
 		}

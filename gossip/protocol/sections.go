@@ -3,6 +3,8 @@ package protocol
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // The bodies of a frame's sections are encoded as follows. The roster section is described in
@@ -36,7 +38,7 @@ type auditMessage struct {
 
 func (a *auditMessage) appendStart(count int) []byte {
 	b := binary.BigEndian.AppendUint64(nil, a.id)
-	b = appendBytes(b, a.point)
+	b = varint.AppendBytes(b, a.point)
 	return binary.AppendUvarint(b, uint64(count))
 }
 
@@ -70,26 +72,26 @@ func (a *auditMessage) covered() (set [auditRanges]bool) {
 }
 
 func (r *reader) auditSums() *auditMessage {
-	a := &auditMessage{id: r.uint(8), point: r.bytes(maxPoint)}
-	for range r.count(auditRanges) {
-		a.sums = append(a.sums, r.uint(8))
+	a := &auditMessage{id: r.fixed(8), point: r.bytes(maxPoint)}
+	for range r.CountUpTo(auditRanges) {
+		a.sums = append(a.sums, r.fixed(8))
 	}
 	return a
 }
 
 func (r *reader) auditDigests() *auditMessage {
-	a := &auditMessage{id: r.uint(8), point: r.bytes(maxPoint)}
-	for range r.count(auditRanges) {
-		i := r.uvarint()
-		r.bad = r.bad || i >= auditRanges || len(a.ranges) > 0 && i <= a.ranges[len(a.ranges)-1]
+	a := &auditMessage{id: r.fixed(8), point: r.bytes(maxPoint)}
+	for range r.CountUpTo(auditRanges) {
+		i := r.Uint()
+		r.Require(i < auditRanges && (len(a.ranges) == 0 || i > a.ranges[len(a.ranges)-1]))
 		a.ranges = append(a.ranges, i)
 	}
-	encoded := r.take(8 * r.count(maxDigests))
+	encoded := r.Take(8 * r.CountUpTo(maxDigests))
 	a.digests = make([]digest, len(encoded)/8)
 	for i := range a.digests {
 		a.digests[i] = digest(binary.BigEndian.Uint64(encoded[8*i:]))
-		r.bad = r.bad || i > 0 && a.digests[i] <= a.digests[i-1]
+		r.Require(i == 0 || a.digests[i] > a.digests[i-1])
 	}
-	a.items = r.rest()
+	a.items = r.takeRest()
 	return a
 }

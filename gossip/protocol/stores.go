@@ -25,8 +25,8 @@ func (n *Node) appendStores(sections []byte) []byte {
 }
 
 func (r *reader) storeReport() *storeReport {
-	s := &storeReport{all: Stores(r.uint(1)), unread: Stores(r.uint(1))}
-	r.bad = r.bad || s.unread&^s.all != 0
+	s := &storeReport{all: Stores(r.fixed(1)), unread: Stores(r.fixed(1))}
+	r.Require(s.unread&^s.all == 0)
 	return s
 }
 

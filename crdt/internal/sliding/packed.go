@@ -121,6 +121,7 @@ func appendFields(b []byte, head int, values ...int64) []byte {
 }
 
 // field reads the varint at an offset if the bit present is set, and returns the next offset.
+// Unlike a call of binary.Uvarint, it is inlined, which BenchmarkFullLog shows.
 func (p *packed) field(at int, present int64) (value int64, next int) {
 	for shift := 0; present != 0; shift += 7 {
 		b := p.records[at]

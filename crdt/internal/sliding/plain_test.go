@@ -3,6 +3,8 @@ package sliding
 import (
 	"slices"
 	"time"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // plainLog is the reference for Log: the released implementation, which packs no cells.
@@ -377,20 +379,20 @@ func (l *plainLog) Append(b []byte) []byte {
 	}
 	value := make([]byte, 0, 512)
 	for _, w := range writers {
-		value = appendUints(value, w.Run, uint64(w.Serial))
+		value = varint.Append(value, w.Run, uint64(w.Serial))
 	}
-	b = append(appendUints(b, writersTag, uint64(len(value))), value...)
+	b = append(varint.Append(b, writersTag, uint64(len(value))), value...)
 
 	value = value[:0]
 	var previous time.Duration
 	for _, c := range l.cells {
-		value = appendUints(value, uint64(c.start-previous), uint64(c.first-c.start), uint64(c.last-c.first))
-		value = appendUints(value, uint64(c.cleared), uint64(len(c.shares)))
+		value = varint.Append(value, uint64(c.start-previous), uint64(c.first-c.start), uint64(c.last-c.first))
+		value = varint.Append(value, uint64(c.cleared), uint64(len(c.shares)))
 		for _, s := range c.shares {
 			index, _ := slices.BinarySearchFunc(writers, s.writer, Writer.compare)
-			value = appendUints(value, uint64(index), uint64(s.taken), uint64(s.refunded))
+			value = varint.Append(value, uint64(index), uint64(s.taken), uint64(s.refunded))
 		}
 		previous = c.start
 	}
-	return append(appendUints(b, cellsTag, uint64(len(value))), value...)
+	return append(varint.Append(b, cellsTag, uint64(len(value))), value...)
 }

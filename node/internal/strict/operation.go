@@ -152,10 +152,10 @@ func decodeResult(b []byte, op *limiter.Operation) bool {
 		d.ResetAfter = time.Duration(r.Int())
 		d.LockedFor = time.Duration(r.Int())
 	}
-	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {
+	if (hasKey(op) || hasChain(op.Asks)) && r.Len() > 0 {
 		op.Repeat = limiter.Repeat(r.UpTo(uint64(limiter.Ended)))
 	}
-	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {
+	if (hasKey(op) || hasChain(op.Asks)) && r.Len() > 0 {
 		readChains(r, op.Asks)
 	}
 	return r.Err() == nil

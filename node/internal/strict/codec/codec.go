@@ -5,6 +5,8 @@ package codec
 import (
 	"encoding/binary"
 	"errors"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 var ErrMalformed = errors.New("strict: malformed message")
@@ -12,18 +14,13 @@ var ErrMalformed = errors.New("strict: malformed message")
 // Writer appends unsigned varints, and byte strings after their length.
 type Writer []byte
 
-func (w Writer) Uint(values ...uint64) Writer {
-	for _, n := range values {
-		w = binary.AppendUvarint(w, n)
-	}
-	return w
-}
+func (w Writer) Uint(values ...uint64) Writer { return varint.Append(w, values...) }
 
 func (w Writer) Int(n int64) Writer { return binary.AppendVarint(w, n) }
 
-func (w Writer) Bytes(b []byte) Writer { return append(w.Uint(uint64(len(b))), b...) }
+func (w Writer) Bytes(b []byte) Writer { return varint.AppendBytes(w, b) }
 
-func (w Writer) String(s string) Writer { return append(w.Uint(uint64(len(s))), s...) }
+func (w Writer) String(s string) Writer { return varint.AppendBytes(w, s) }
 
 func (w Writer) List(items [][]byte) Writer {
 	w = w.Uint(uint64(len(items)))
@@ -56,62 +53,24 @@ func (w Writer) Flags(values ...*bool) Writer {
 // Reader decodes what a Writer has encoded. After a malformed value, its methods return zero values
 // and Err returns ErrMalformed. Bytes after the last value are ignored, so that later versions can
 // add fields.
-type Reader struct {
-	b   []byte
-	err error
-}
+type Reader struct{ varint.Reader }
 
 // NewReader returns a Reader whose results point into b.
-func NewReader(b []byte) *Reader { return &Reader{b: b} }
+func NewReader(b []byte) *Reader { return &Reader{varint.NewReader(b)} }
 
 // Err returns ErrMalformed if a value could not be read.
-func (r *Reader) Err() error { return r.err }
-
-// Rest returns the unread bytes.
-func (r *Reader) Rest() []byte { return r.b }
-
-func (r *Reader) Fail() { r.b, r.err = nil, ErrMalformed }
-
-func (r *Reader) Uint() uint64 {
-	n, size := binary.Uvarint(r.b)
-	if size <= 0 {
-		r.Fail()
-		return 0
+func (r *Reader) Err() error {
+	if r.Failed() {
+		return ErrMalformed
 	}
-	r.b = r.b[size:]
-	return n
+	return nil
 }
+
+func (r *Reader) Fail() { r.Require(false) }
 
 func (r *Reader) Int() int64 {
 	n := r.Uint()
 	return int64(n>>1) ^ -int64(n&1)
-}
-
-// UpTo reads a number that must not exceed most.
-func (r *Reader) UpTo(most uint64) uint64 {
-	n := r.Uint()
-	if n > most {
-		r.Fail()
-		return 0
-	}
-	return n
-}
-
-// Count reads the length of a list whose items take at least a byte each.
-func (r *Reader) Count() int {
-	n := r.Uint()
-	if n > uint64(len(r.b)) {
-		r.Fail()
-		return 0
-	}
-	return int(n)
-}
-
-func (r *Reader) Bytes() []byte {
-	n := r.Count()
-	b := r.b[:n:n]
-	r.b = r.b[n:]
-	return b
 }
 
 func (r *Reader) List() [][]byte {

@@ -98,15 +98,15 @@ func decodeStatus(b []byte) (*status, error) {
 	if s.route.Way == retiredWay {
 		s.route = Route{Way: Wait}
 	}
-	if len(r.Rest()) > 0 {
+	if r.Len() > 0 {
 		s.broken = readList(r, func(r *codec.Reader) brokenStream {
 			return brokenStream{to: r.Uint(), fault: stream.Fault(r.UpTo(math.MaxUint8))}
 		})
 	}
-	if len(r.Rest()) > 0 {
+	if r.Len() > 0 {
 		s.Awaited = readList(r, readName)
 	}
-	if len(r.Rest()) > 0 {
+	if r.Len() > 0 {
 		s.Former = readList(r, readName)
 	}
 	return s, cmp.Or(err, r.Err())

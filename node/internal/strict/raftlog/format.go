@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 // A log file is fileMagic, a record with the header, and a record for each update. The manifest is
@@ -48,43 +50,43 @@ func cutRecord(b []byte) (body, rest []byte) {
 }
 
 func (h header) appendTo(b []byte) []byte {
-	b = appendMember(appendUints(b, h.log), h.self)
-	b = appendBytes(b, h.note)
-	b = appendBytes(b, h.extra)
-	b = appendUints(b, bit(h.sealed), bit(h.lost), h.needs.Writer, uint64(h.needs.Values), h.base.index, h.base.term)
+	b = appendMember(varint.Append(b, h.log), h.self)
+	b = varint.AppendBytes(b, h.note)
+	b = varint.AppendBytes(b, h.extra)
+	b = varint.Append(b, bit(h.sealed), bit(h.lost), h.needs.Writer, uint64(h.needs.Values), h.base.index, h.base.term)
 	return appendMembers(b, h.base.members)
 }
 
 func decodeHeader(b []byte) (header, error) {
-	r := reader{rest: b}
-	h := header{log: r.uint(), self: r.member()}
+	r := reader{varint.NewReader(b)}
+	h := header{log: r.Uint(), self: r.member()}
 	h.note, h.extra = r.bytes(), r.bytes()
 	h.sealed, h.lost = r.bool(), r.bool()
-	h.needs = Snapshot{r.uint(), int(r.uint())}
-	h.base = position{r.uint(), r.uint(), r.members()}
+	h.needs = Snapshot{r.Uint(), int(r.Uint())}
+	h.base = position{r.Uint(), r.Uint(), r.members()}
 	return h, r.end()
 }
 
 func (u update) appendTo(b []byte) []byte {
-	b = appendUints(b, u.term, u.vote, u.commit, uint64(len(u.entries)))
+	b = varint.Append(b, u.term, u.vote, u.commit, uint64(len(u.entries)))
 	for _, e := range u.entries {
-		b = appendUints(b, e.GetIndex(), e.GetTerm(), bit(isChange(e)))
-		b = appendBytes(b, e.Data)
+		b = varint.Append(b, e.GetIndex(), e.GetTerm(), bit(isChange(e)))
+		b = varint.AppendBytes(b, e.Data)
 	}
 	return b
 }
 
 func decodeUpdate(b []byte) (update, error) {
-	r := reader{rest: b}
-	u := update{hardState: hardState{r.uint(), r.uint(), r.uint()}}
-	for i := range r.count() {
-		e := &pb.Entry{Index: new(r.uint()), Term: new(r.uint())}
+	r := reader{varint.NewReader(b)}
+	u := update{hardState: hardState{r.Uint(), r.Uint(), r.Uint()}}
+	for i := range r.Count() {
+		e := &pb.Entry{Index: new(r.Uint()), Term: new(r.Uint())}
 		if r.bool() {
 			e.Type = pb.EntryConfChange.Enum()
 		}
 		e.Data = r.bytes()
 		u.entries = append(u.entries, e)
-		if !r.require(isValid(e) && e.GetIndex() == u.entries[0].GetIndex()+uint64(i)) {
+		if !r.Require(isValid(e) && e.GetIndex() == u.entries[0].GetIndex()+uint64(i)) {
 			break
 		}
 	}
@@ -149,12 +151,12 @@ type manifest struct {
 }
 
 func (m manifest) encode() []byte {
-	return appendRecord(nil, func(b []byte) []byte { return appendUints(b, m.number, uint64(m.size)) })
+	return appendRecord(nil, func(b []byte) []byte { return varint.Append(b, m.number, uint64(m.size)) })
 }
 
 // decodeManifest returns the zero value for a damaged manifest.
 func decodeManifest(b []byte) manifest {
 	body, _ := cutRecord(b)
-	r := reader{rest: body}
-	return manifest{r.uint(), int64(r.uint())}
+	r := reader{varint.NewReader(body)}
+	return manifest{r.Uint(), int64(r.Uint())}
 }

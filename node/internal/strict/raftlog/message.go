@@ -3,6 +3,8 @@ package raftlog
 import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/openclaw/edge/crdt/wire/varint"
 )
 
 type kind uint64
@@ -40,9 +42,9 @@ func (m *message) isHello() bool {
 }
 
 func (m *message) encode() []byte {
-	b := appendUints(make([]byte, 0, 96), uint64(m.kind), m.log)
+	b := varint.Append(make([]byte, 0, 96), uint64(m.kind), m.log)
 	b = appendMember(b, m.from)
-	b = appendUints(b, bit(m.leaving), bit(m.impaired), m.term, m.index)
+	b = varint.Append(b, bit(m.leaving), bit(m.impaired), m.term, m.index)
 	if m.kind == kindRaft {
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, m.raft) // a raftpb.Message has no field that can fail to marshal
 	}
@@ -50,18 +52,18 @@ func (m *message) encode() []byte {
 }
 
 func decodeMessage(b []byte) (message, error) {
-	r := reader{rest: b}
-	m := message{kind: kind(r.uint()), log: r.uint(), from: r.member(), leaving: r.bool(), impaired: r.bool(), term: r.uint(), index: r.uint()}
-	r.require(m.kind < kinds && m.from.ID != 0)
-	if r.err != nil || m.kind != kindRaft {
+	r := reader{varint.NewReader(b)}
+	m := message{kind: kind(r.Uint()), log: r.Uint(), from: r.member(), leaving: r.bool(), impaired: r.bool(), term: r.Uint(), index: r.Uint()}
+	r.Require(m.kind < kinds && m.from.ID != 0)
+	if r.Failed() || m.kind != kindRaft {
 		return m, r.end()
 	}
 	m.raft = &pb.Message{}
-	if err := proto.Unmarshal(r.rest, m.raft); err != nil {
+	if err := proto.Unmarshal(r.Take(r.Len()), m.raft); err != nil {
 		return m, err
 	}
-	r.require(m.raft.GetFrom() == m.from.ID && m.raft.GetTerm() != 0 && isPeerMessage(m.raft))
-	return m, r.err
+	r.Require(m.raft.GetFrom() == m.from.ID && m.raft.GetTerm() != 0 && isPeerMessage(m.raft))
+	return m, r.end()
 }
 
 // isPeerMessage reports whether a replica could have sent m.

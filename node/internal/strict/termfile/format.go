@@ -78,7 +78,7 @@ func appendMore(w codec.Writer, c *content) codec.Writer {
 }
 
 func readMore(r *codec.Reader, c *content) {
-	if len(r.Rest()) == 0 {
+	if r.Len() == 0 {
 		c.established, c.enrolled = true, true
 		if c.exists() {
 			c.origins, c.used = []uint64{unnamed}, true
