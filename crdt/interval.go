@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/openclaw/edge/crdt/units"
 )
 
 // Interval is the window of a limit. Unlike a Window, it can have any length in whole seconds.
@@ -29,7 +31,7 @@ func parseLength(text string) Interval {
 	if text == "second" {
 		return IntervalOf(time.Second)
 	}
-	length, err := ParseDuration(text)
+	length, err := units.ParseDuration(text)
 	if err != nil {
 		return Interval{}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/openclaw/edge/crdt/units"
 )
 
 var rateTexts = rapid.StringMatching(`[0-9]{1,12}(\.[0-9]{1,9})?(/[smhd])?`)
@@ -101,7 +103,7 @@ func FuzzDurations(f *testing.F) {
 	f.Add("1h30m")
 	f.Add("1.5 days")
 	f.Fuzz(func(t *testing.T, text string) {
-		d, err := ParseDuration(text)
+		d, err := units.ParseDuration(text)
 		if std, stdErr := time.ParseDuration(text); err == nil && (d < 0 || stdErr == nil && (d-std).Abs() > time.Microsecond) {
 			t.Errorf("%q is %v, and %v for package time", text, d, std)
 		}

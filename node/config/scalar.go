@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/units"
 	"github.com/openclaw/edge/node/internal/settings/ratetext"
 )
 
@@ -109,7 +110,7 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 		*v, err = parseDuration(text, a.tag)
 	case *crdt.Rate:
 		*v, err = ratetext.Parse(text)
-		if !errors.Is(err, ratetext.ErrAmbiguous) && (err != nil || !quoted && !number) {
+		if !errors.Is(err, units.ErrAmbiguous) && (err != nil || !quoted && !number) {
 			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per unit or duration, such as `600/m` or `5/15m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
 	case *status:
@@ -180,11 +181,11 @@ func parseCapacity(text string, tag reflect.StructTag) (capacity, error) {
 // parseDuration reads a duration within the range of its setting.
 func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	from, to, _ := boundsOf(tag, "range")
-	low, _ := crdt.ParseDuration(from)
-	high, _ := crdt.ParseDuration(to)
+	low, _ := units.ParseDuration(from)
+	high, _ := units.ParseDuration(to)
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		d, err = crdt.ParseDuration(text)
+		d, err = units.ParseDuration(text)
 	}
 	if err != nil || d < low || d > high {
 		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m, h or d, such as `%s`",

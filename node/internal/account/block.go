@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/units"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
 )
@@ -51,7 +52,7 @@ func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 	case e.For != nil && e.Until != nil:
 		return end, api.Refuse("%sfor and %suntil are mutually exclusive; send only one of them", prefix, prefix)
 	case e.For != nil:
-		d, err := crdt.ParseDuration(*e.For)
+		d, err := units.ParseDuration(*e.For)
 		if err != nil || d < time.Second {
 			return end, api.Refuse("invalid %sfor %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", prefix, api.Redact(*e.For))
 		}

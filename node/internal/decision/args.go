@@ -122,7 +122,7 @@ func ParseTokens(name, text string, least int64) (int64, error) {
 func ParseSize(name, capacity, refillRate string) (limit.Size, error) {
 	tokens, err := ParseTokens("capacity", capacity, 0)
 	rate, rateErr := ratetext.Parse(refillRate)
-	if errors.Is(rateErr, ratetext.ErrAmbiguous) {
+	if errors.Is(rateErr, units.ErrAmbiguous) {
 		return limit.Size{}, api.Refuse("%s: %v", name, rateErr)
 	}
 	if err != nil || rateErr != nil {

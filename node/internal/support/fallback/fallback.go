@@ -6,12 +6,13 @@ import (
 	"cmp"
 	"fmt"
 	"hash/maphash"
-	"regexp"
-	"strconv"
+	"math/big"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/openclaw/edge/crdt/units"
 )
 
 const (
@@ -114,45 +115,13 @@ func cachedRate(text string) float64 {
 	return rate
 }
 
-const decimal = `\d{1,12}(?:\.\d{1,9})?`
-
-var (
-	rateText     = regexp.MustCompile(`^(` + decimal + `|\d{1,20}(?:\.\d{0,20})?[eE][+-]?\d{1,3})(?:(?: ?r?/ ?| per )([\da-z][\da-z. ]{0,63}))?$`)
-	durationTerm = regexp.MustCompile(`^(` + decimal + `) *([a-z]+) *`)
-	unitMillis   = map[string]float64{
-		"ms": 1, "s": 1e3, "sec": 1e3, "secs": 1e3, "second": 1e3, "seconds": 1e3,
-		"m": 60e3, "min": 60e3, "mins": 60e3, "minute": 60e3, "minutes": 60e3,
-		"h": 3600e3, "hr": 3600e3, "hrs": 3600e3, "hour": 3600e3, "hours": 3600e3,
-		"d": 86_400e3, "day": 86_400e3, "days": 86_400e3, "w": 604_800e3, "week": 604_800e3, "weeks": 604_800e3,
-	}
-)
-
-// parseRate returns tokens per second, or 0 if the text is invalid. It follows ratetext.Parse,
-// whose imports would add a module to the client.
+// parseRate returns tokens per second, or 0 if the text is invalid.
 func parseRate(text string) float64 {
-	parts := rateText.FindStringSubmatch(strings.TrimSpace(text))
-	if parts == nil || parts[2] == "ms" { // it could mean minutes
+	plain, _ := units.PlainRate(strings.TrimSpace(text)) // "" is invalid too
+	rate := units.PerNanosecond(plain)
+	if rate == nil {
 		return 0
 	}
-	bareUnit := cmp.Or(strings.TrimSuffix(parts[2], "s"), "s")
-	period := cmp.Or(unitMillis[bareUnit], parseMillis(parts[2]))
-	if period == 0 {
-		return 0
-	}
-	tokens, _ := strconv.ParseFloat(parts[1], 64) // an overflow is infinite, and so above maxRate
-	return tokens * 1000 / period
-}
-
-// parseMillis reads a duration such as 1h30m, and returns 0 if it is invalid.
-func parseMillis(text string) (sum float64) {
-	for text != "" {
-		term := durationTerm.FindStringSubmatch(text)
-		if term == nil || unitMillis[term[2]] == 0 {
-			return 0
-		}
-		n, _ := strconv.ParseFloat(term[1], 64) // the pattern matches only valid numbers
-		sum += n * unitMillis[term[2]]
-		text = text[len(term[0]):]
-	}
-	return sum
+	perSecond, _ := rate.Mul(rate, big.NewRat(int64(time.Second), 1)).Float64()
+	return perSecond
 }

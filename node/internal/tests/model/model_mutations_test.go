@@ -63,7 +63,7 @@ var mutations = []mutation{
 	{"carry into the next short window", "internal/limit/limit.go", "min(l.Capacity, l.LargestCapacity()).Whole()", "l.LargestCapacity().Whole()"},
 	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
 	{"restore no short window", "internal/store/restore.go", "case l.Steps():", "case false:"},
-	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
+	{"period of a rate", "../crdt/units/rate.go", "int64(Period(part[2]))", "int64(min(Period(part[2]), 5*time.Minute))"},
 	{"capacity of 0", drawFile, "prepaid := b.Limit.Base() == 0 &&", "prepaid := false &&"},
 	{"unlimited", "internal/limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
 	{"override of 0", "internal/limit/overrides.go", "o.Special == ledger.Zero || ", ""},
