@@ -8,24 +8,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/setup"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 )
-
-// assignment matches a line of systemd's EnvironmentFile. As there, a line with "export" assigns
-// nothing.
-var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:"(.*)"|'(.*)'|(.*?))[ \t]*$`)
-
-// escaped matches what needs a backslash between double quotes.
-var escaped = regexp.MustCompile(`\\([\\"$\x60])`)
 
 // loadEnvironment gives this process the variables that the systemd unit would give a node with
 // this config file. Those that are set keep their values.
 func loadEnvironment(configFile string) {
 	text, _ := config.ReadFile(filepath.Join(filepath.Dir(configFile), "environment")) // without it, the config's errors name the missing variables
-	for _, m := range slices.Backward(assignment.FindAllStringSubmatch(string(text), -1)) {
-		if _, isSet := os.LookupEnv(m[1]); !isSet {
-			_ = os.Setenv(m[1], escaped.ReplaceAllString(m[2], "$1")+m[3]+m[4]) // it fails only for a NUL byte
+	for name, value := range setup.Variables(string(text)) {
+		if _, isSet := os.LookupEnv(name); !isSet {
+			_ = os.Setenv(name, value) // it fails only for a NUL byte
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/tools"
 	"github.com/openclaw/edge/testnet/local"
 )
 
@@ -124,7 +125,7 @@ func listenOn(addr string) (l net.Listener, taken bool, err error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("--listen: %w; expected HOST:PORT, such as 127.0.0.1:8088", err)
 	}
-	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+	if !tools.IsLoopback(host) {
 		return nil, false, fmt.Errorf("--listen=%s: the page can crash nodes, so it listens on loopback only; use 127.0.0.1:PORT", addr)
 	}
 	port, err := strconv.ParseUint(text, 10, 16)

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"net/netip"
 	"reflect"
 	"strconv"
-	"strings"
+
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // checkPorts rejects two listeners on one address. It leaves out gRPC at its default address, which
@@ -90,10 +90,6 @@ func (c *Config) isTrial() bool {
 
 // isRemote reports whether other machines may reach a listen address. An invalid one is not remote.
 func isRemote(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil || strings.EqualFold(host, "localhost") {
-		return false
-	}
-	ip, err := netip.ParseAddr(host)
-	return err != nil || !ip.Unmap().IsLoopback()
+	_, _, err := net.SplitHostPort(address)
+	return err == nil && !netset.IsLoopback(address)
 }

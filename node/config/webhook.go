@@ -2,13 +2,13 @@ package config
 
 import (
 	"encoding/base64"
-	"net/netip"
 	"net/url"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // Webhook says where a node sends usage events.
@@ -55,7 +55,7 @@ func (r *reader) webhookURL(section *webhookSchema) Secret {
 		r.fail(given.pos, "webhook.url: invalid URL; use one such as `\"https://billing.example/edge\"`")
 		return ""
 	}
-	if ip, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
+	if u.Scheme == "http" && !netset.IsLoopback(u.Host) {
 		r.warn(given.pos, "webhook.url: events contain customer keys, and http does not encrypt them; use https unless the network is trusted")
 	}
 	return Secret(text)

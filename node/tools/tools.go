@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/internal/caller"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/plan/plancsv"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
 
@@ -49,7 +50,7 @@ func Explain(cfg config.Config, name string, r *http.Request) ([]Explanation, er
 func CheckTokens(c *config.Config) error { return access.Check(c) }
 
 // IsLoopback reports whether HOST or HOST:PORT names only this machine, without a name server.
-func IsLoopback(host string) bool { return access.Loopback(host) }
+func IsLoopback(host string) bool { return netset.IsLoopback(host) }
 
 // SendTestWebhook sends one signed event of the type webhook.test to the receiver of a config, and
 // returns its webhook-id. It needs no node.

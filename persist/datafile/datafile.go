@@ -38,16 +38,22 @@ func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) 
 	if err == nil && sync != nil {
 		err = sync(f)
 	}
+	if err = Commit(f, path, err); err != nil || sync == nil {
+		return err
+	}
+	return syncDir(filepath.Dir(path), sync)
+}
+
+// Commit closes a temporary file, and renames it to path. If that fails, or if err says that writing
+// has failed, it removes the file instead, which frees the space of a full disk.
+func Commit(f *os.File, path string, err error) error {
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		os.Remove(f.Name()) // free the space, in case the disk is full
+		os.Remove(f.Name())
 	}
-	if err != nil || sync == nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path), sync)
+	return err
 }
 
 // SyncDir makes the names in a directory survive a power cut, where the file system supports that.

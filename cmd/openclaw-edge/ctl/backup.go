@@ -90,12 +90,8 @@ func (c *backupCmd) writeFile(s *session) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
 	}
-	defer os.Remove(tmp.Name())
 	size, err := c.download(s, tmp)
-	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), c.File)
-	}
-	if err != nil {
+	if err := datafile.Commit(tmp, c.File, err); err != nil {
 		return 0, fmt.Errorf("%s was not written: %w", c.File, err)
 	}
 	if err := datafile.SyncDir(dir); err != nil && !errors.Is(err, os.ErrPermission) { // a directory can be writable without being readable

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 func (c *ratingsCmd) importFile(s *session) error {
@@ -112,14 +114,10 @@ func (f *heldFile) saveByRename(path string, earlier os.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(name)
 	if earlier != nil {
 		_ = tmp.Chmod(earlier.Mode().Perm()) // some file systems have no modes
 	}
-	if err := cmp.Or(f.writeTo(tmp), tmp.Sync(), tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(name, path)
+	return datafile.Commit(tmp, path, cmp.Or(f.writeTo(tmp), tmp.Sync()))
 }
 
 // saveInPlace overwrites a file. It first appends the new content to a regular one, so that a full

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 // The variables that hold tokens: not flags, as those are for all to see in ps.
@@ -63,11 +63,7 @@ func fromEnv(name string) token {
 
 func onThisMachine(base string) bool {
 	u, err := url.Parse(base)
-	if err != nil {
-		return false
-	}
-	ip, err := netip.ParseAddr(u.Hostname())
-	return u.Hostname() == "localhost" || err == nil && ip.IsLoopback()
+	return err == nil && tools.IsLoopback(u.Host)
 }
 
 // operators tells whether a call is the operator's alone.

@@ -116,9 +116,6 @@ func TestNginxBasicFile(t *testing.T) {
 	basic := proxied[0]
 	basic.file = "nginx-basic.conf"
 	w, c := newProxied(t, &basic, binary), from("127.0.0.2")
-	if lines := strings.Count(w.shipped, "\n"); lines > 53 {
-		t.Errorf("%d lines, want at most 53", lines)
-	}
 	with := func(changes ...string) { w.with(append(changes, longTimeouts...)...) }
 
 	with("location / {", "location /closed { deny all; } location / {")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/units"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"

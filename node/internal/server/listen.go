@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/internal/frontend/connmem"
 	"github.com/openclaw/edge/node/internal/frontend/drain"
 	"github.com/openclaw/edge/node/internal/frontend/listen"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // ports holds the listeners that bindAll has bound. Those that the node does not have are nil.
@@ -174,7 +175,7 @@ func (s *Server) listen(ctx context.Context, g *errgroup.Group, started func(con
 // startLevel is of what is said at each start. On a node that only this machine reaches, without
 // tokens and without Envoy, the program's greeting is enough.
 func (s *Server) startLevel() slog.Level {
-	if cfg := s.Settings; access.Loopback(cfg.HTTP) && cfg.APITokenEnv == "" && cfg.AdminTokenEnv == "" && cfg.Envoy == nil {
+	if cfg := s.Settings; netset.IsLoopback(cfg.HTTP) && cfg.APITokenEnv == "" && cfg.AdminTokenEnv == "" && cfg.Envoy == nil {
 		return slog.LevelDebug
 	}
 	return slog.LevelInfo
@@ -182,14 +183,14 @@ func (s *Server) startLevel() slog.Level {
 
 // logAccess says at the start what is open to whom.
 func (s *Server) logAccess(grpc bool) {
-	here := access.Loopback(s.Settings.HTTP)
+	here := netset.IsLoopback(s.Settings.HTTP)
 	who := []any{
 		"takes_and_checks", s.gate.Whom(access.Open, here),
 		"other_api_calls", s.gate.Whom(access.Authorized, here),
 		"operator_calls", s.gate.Whom(access.Operator, here),
 	}
 	if grpc {
-		who = append(who, "grpc_credits", s.gate.Whom(access.Authorized, access.Loopback(s.Settings.GRPC)))
+		who = append(who, "grpc_credits", s.gate.Whom(access.Authorized, netset.IsLoopback(s.Settings.GRPC)))
 	}
 	s.Log.Log(context.Background(), s.startLevel(), "access control", who...)
 }

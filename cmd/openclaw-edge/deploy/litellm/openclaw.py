@@ -1,6 +1,7 @@
 """OpenClaw Edge callback for the LiteLLM proxy.
 
 Copy this file next to the proxy's config.yaml, and edit the Limiter(...) call at the end.
+It does not use the Python client, because it must be one file that runs on Python 3.9.
 Documentation: cmd/openclaw-edge/docs/integrations/litellm.md
 
 Before each LLM request, the callback reserves an estimate of its tokens and price. A background task renews the

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -166,16 +165,22 @@ func assignment(name, value string) string {
 	return name + "=" + value + "\n"
 }
 
-// value returns the last value of a variable in an environment file.
-func value(environment, variable string) string {
-	for _, line := range slices.Backward(strings.Split(environment, "\n")) {
-		name, rest, ok := strings.Cut(strings.TrimPrefix(line, "export "), "=")
-		if ok && strings.TrimSpace(name) == variable {
-			return strings.Trim(rest, "\"' \t\r")
-		}
+var (
+	// assigns matches a line of systemd's EnvironmentFile. As there, a line with "export" assigns nothing.
+	assigns = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:"(.*)"|'(.*)'|(.*?))[ \t]*$`)
+	escaped = regexp.MustCompile(`\\([\\"$\x60])`) // what needs a backslash between double quotes
+)
+
+// Variables returns what an environment file assigns, as systemd reads it.
+func Variables(environment string) map[string]string {
+	all := map[string]string{}
+	for _, m := range assigns.FindAllStringSubmatch(environment, -1) {
+		all[m[1]] = escaped.ReplaceAllString(m[2], "$1") + m[3] + m[4]
 	}
-	return ""
+	return all
 }
+
+func value(environment, variable string) string { return Variables(environment)[variable] }
 
 // token returns the first token in a variable of an environment file.
 func token(environment, variable string) string { return tokens(environment, variable)[0] }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/tools"
 )
 
 const (
@@ -46,7 +47,6 @@ func (n node) name() string {
 
 func (n node) address(port int) string { return net.JoinHostPort(n.Host, strconv.Itoa(port)) }
 func (n node) file(name string) string { return n.Host + "/" + name }
-func (n node) isLoopback() bool        { return n.Host == "localhost" || net.ParseIP(n.Host).IsLoopback() }
 
 // listen returns a wildcard address, because behind NAT, the machine does not have the host's address.
 func (n node) listen(port int) string {
@@ -180,7 +180,7 @@ func (g *generator) warnOfLayout() {
 	hasRemote := false
 	for _, n := range g.Nodes {
 		voters[n.Region]++
-		hasRemote = hasRemote || !n.isLoopback()
+		hasRemote = hasRemote || !tools.IsLoopback(n.Host)
 	}
 	for _, n := range g.Nodes {
 		if 2*voters[n.Region] >= len(g.Nodes) {
@@ -188,7 +188,7 @@ func (g *generator) warnOfLayout() {
 				n.Region, voters[n.Region], len(g.Nodes))
 			delete(voters, n.Region)
 		}
-		if hasRemote && n.isLoopback() {
+		if hasRemote && tools.IsLoopback(n.Host) {
 			g.warn("%s is a loopback address, which the other machines cannot reach", n.Host)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/tools"
 )
 
 // copiedNodes returns the nodes whose files are among the entries of the directory.
@@ -83,7 +84,7 @@ func (g *generator) commonNames(nodes []node) (names []string) {
 			names = namesIn(cert)
 		}
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return name == n.Host || node{Host: name}.isLoopback() || !slices.Contains(namesIn(cert), name)
+			return name == n.Host || tools.IsLoopback(name) || !slices.Contains(namesIn(cert), name)
 		})
 	}
 	return names

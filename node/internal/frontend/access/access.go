@@ -3,10 +3,7 @@ package access
 
 import (
 	"log/slog"
-	"net"
 	"net/http"
-	"net/netip"
-	"strings"
 
 	"golang.org/x/time/rate"
 
@@ -119,17 +116,4 @@ func (g *Gate) Whom(who Who, here bool) string {
 		return "local clients only"
 	}
 	return "operator token only (api.token_env is not set)"
-}
-
-// Loopback tells whether HOST or HOST:PORT is this machine alone, and nothing that a name
-// server could have said.
-func Loopback(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	if strings.EqualFold(host, "localhost") {
-		return true
-	}
-	ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil && ip.Unmap().IsLoopback()
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/request/key"
+	"github.com/openclaw/edge/node/internal/request/netset"
 	"github.com/openclaw/edge/node/internal/reserve"
 )
 
@@ -482,7 +483,7 @@ func hits(d *commonv3.RateLimitDescriptor, all uint32) int64 {
 // refusal looks for the token in the call's metadata. Whatever authority a call names, no web page
 // has sent it: browsers do not speak gRPC.
 func (e *Service) refusal(ctx context.Context, who access.Who) error {
-	no := e.Gate.Ask(who, access.Loopback(e.Address), metadataOf(ctx, "authorization"), peerOf(ctx))
+	no := e.Gate.Ask(who, netset.IsLoopback(e.Address), metadataOf(ctx, "authorization"), peerOf(ctx))
 	if no == nil {
 		return nil
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // This file tells programs on this machine from what only reaches the node through this machine:
@@ -18,7 +18,7 @@ const (
 
 // isLocal reports whether a request may use a loopback node that has no API token.
 func (s *API) isLocal(r *http.Request) bool {
-	if !access.Loopback(s.Address) || !access.Loopback(r.Host) {
+	if !netset.IsLoopback(s.Address) || !netset.IsLoopback(r.Host) {
 		return false
 	}
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead // a page cannot see the response
@@ -85,7 +85,7 @@ func (s *API) rejectWebPage(at *route, r *http.Request) error {
 		isForeign = r.Header["X-Forwarded-For"] == nil && isCrossOrigin(r) && !isFromProxy(r)
 	} else {
 		// With DNS rebinding, the page's own name leads to this node.
-		isRebound := r.Header["Origin"] != nil && access.Loopback(s.Address) && !access.Loopback(r.Host)
+		isRebound := r.Header["Origin"] != nil && netset.IsLoopback(s.Address) && !netset.IsLoopback(r.Host)
 		isForeign = isRebound || isCrossOrigin(r)
 	}
 	if isForeign && s.Gate.Credential(r.Header.Get("Authorization")) == "none" {

@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/frontend/access"
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // command describes a command: its name, the access level that it needs, its minimum number of
@@ -79,7 +80,7 @@ func (t *session) admit(c *command, args [][]byte) bool {
 		return false
 	}
 	if c.who > t.level {
-		if no := t.Gate.Ask(c.who, access.Loopback(t.Address), t.token, t.peer); no != nil {
+		if no := t.Gate.Ask(c.who, netset.IsLoopback(t.Address), t.token, t.peer); no != nil {
 			decision.RejectionsOf(t.Limiter).BadToken()
 			t.failWith("NOAUTH", strings.Replace(no.Detail, "Authorization: Bearer TOKEN", "AUTH TOKEN", 1))
 			return false

@@ -1,11 +1,12 @@
 package jwks
 
 import (
-	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/openclaw/edge/node/internal/request/netset"
 )
 
 // TenantID is the placeholder in the issuer of a multi-tenant application in Microsoft Entra ID. It
@@ -31,7 +32,5 @@ func IsSecureURL(text string) bool {
 	if err != nil || u.Hostname() == "" {
 		return false
 	}
-	address, _ := netip.ParseAddr(u.Hostname())
-	isLoopback := address.IsLoopback() || u.Hostname() == "localhost"
-	return u.Scheme == "https" || u.Scheme == "http" && isLoopback
+	return u.Scheme == "https" || u.Scheme == "http" && netset.IsLoopback(u.Host)
 }

@@ -151,14 +151,7 @@ func (f *file) create(path string, content []byte) error {
 	if err == nil {
 		err = f.syncFile(out)
 	}
-	err = errors.Join(err, out.Close())
-	if err == nil {
-		err = os.Rename(out.Name(), path)
-	}
-	if err != nil {
-		os.Remove(out.Name())
-	}
-	return err
+	return datafile.Commit(out, path, err)
 }
 
 // deleteOlder removes the log files before the current one, which has replaced previous. It ignores
