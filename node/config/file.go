@@ -1,7 +1,6 @@
 package config
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +10,9 @@ import (
 	"regexp"
 	"strings"
 	"time"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -112,31 +113,12 @@ func readText(path string, maxBytes int) (text []byte, err error) {
 	if len(text) > maxBytes {
 		err = fmt.Errorf("%s is larger than %d MiB", path, maxBytes>>20)
 	}
-	return []byte(unseen.Replace(string(fromUTF16(text)))), err
+	text, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), text) // it replaces what it cannot decode
+	return []byte(unseen.Replace(string(text))), err
 }
 
 // unseen is what Windows, old editors and web pages put into a text, and nobody sees.
 var unseen = strings.NewReplacer("\ufeff", "", "\u200b", "", "\x1a", "", "\u00a0", " ", "\r\n", "\n", "\r", "\n")
-
-// fromUTF16 is the text of a file that PowerShell's > has written, or Windows' editor as "Unicode". Others stay as they are.
-func fromUTF16(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(text) < 2:
-		return text
-	case text[0] == 0xff && text[1] == 0xfe, text[0] != 0 && text[1] == 0: // without a mark, the first letter tells
-		order = binary.LittleEndian
-	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0 && text[1] != 0:
-		order = binary.BigEndian
-	default:
-		return text
-	}
-	var units []uint16
-	for i := 0; i+1 < len(text); i += 2 {
-		units = append(units, order.Uint16(text[i:]))
-	}
-	return []byte(string(utf16.Decode(units)))
-}
 
 // reasonOnly leaves out a file's path: what the config says there may be a secret in the wrong place.
 func reasonOnly(err error) error {

@@ -132,8 +132,6 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		"UTF-8 with a mark":     func(text string) string { return "\ufeff" + text },
 		"PowerShell's >":        in16(binary.LittleEndian, "\ufeff"),
 		"UTF-16, big end first": in16(binary.BigEndian, "\ufeff"),
-		"UTF-16 without a mark": in16(binary.LittleEndian, ""),
-		"the same, big end":     in16(binary.BigEndian, ""),
 		"Windows":               swap("\n", "\r\n"),
 		"an old Mac":            swap("\n", "\r"),
 		"a web page":            swap(" ", "\u00a0", "-----BEGIN CERTIFICATE", "\u200b-----BEGIN CERTIFICATE"),
@@ -154,6 +152,15 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		}
 		if got := authorities(t, &c.TLS); got != 2 {
 			t.Errorf("%s: %d authorities of clients, not 2", way, got)
+		}
+	}
+	path := filepath.Join(t.TempDir(), "edge.yaml")
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if err := os.WriteFile(path, []byte(in16(order, "")(clean["edge.yaml"])), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := Read(path); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("UTF-16 without a mark: %v", err)
 		}
 	}
 }

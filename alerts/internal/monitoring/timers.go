@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/prometheus/common/model"
 )
 
 // Speed divides the timers of the rules and routes. The nodes' timers are unchanged. At 10, a range
@@ -18,10 +20,6 @@ var (
 	// repeat_interval.
 	timer     = regexp.MustCompile(`\[` + duration + `(?::(?:` + duration + `)?)?\]|(?:\boffset|(?:for|interval|group_wait):) +"?` + duration + `\b`)
 	durations = regexp.MustCompile(duration)
-	term      = regexp.MustCompile(`(\d+)(ms|[smhdw])`)
-	units     = map[string]time.Duration{
-		"ms": time.Millisecond, "s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour,
-	}
 )
 
 // minGroupWait lets an alert for a cause join the first notification although a scrape or an
@@ -32,20 +30,12 @@ const minGroupWait = 4 * time.Second
 func faster(text string) string {
 	return timer.ReplaceAllStringFunc(text, func(found string) string {
 		return durations.ReplaceAllStringFunc(found, func(shipped string) string {
-			d := parseDuration(shipped) / Speed
+			parsed, _ := model.ParseDuration(shipped) // Prometheus reads the shipped files with it too
+			d := time.Duration(parsed) / Speed
 			if d > 0 && strings.HasPrefix(found, "group_wait") {
 				d = max(d, minGroupWait)
 			}
 			return strconv.FormatInt(d.Milliseconds(), 10) + "ms"
 		})
 	})
-}
-
-// parseDuration also knows days and weeks, unlike time.ParseDuration.
-func parseDuration(text string) (sum time.Duration) {
-	for _, m := range term.FindAllStringSubmatch(text, -1) {
-		n, _ := strconv.Atoi(m[1]) // only digits
-		sum += time.Duration(n) * units[m[2]]
-	}
-	return sum
 }

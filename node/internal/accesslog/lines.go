@@ -10,15 +10,15 @@ import (
 	"regexp"
 
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/openclaw/edge/node/internal/support/filetype"
 )
 
 const (
 	maxLine    = 1 << 20 // bytes, without the line ending
 	bufferSize = 64 << 10
 )
-
-// otherArchives maps the magic bytes of unsupported compression formats to their names.
-var otherArchives = map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"}
 
 var jsonArray = regexp.MustCompile(`^\x{feff}?\s*\[\s*\{\s*"`)
 
@@ -30,33 +30,23 @@ type lineReader struct {
 
 func newLineReader(r io.Reader) (*lineReader, error) {
 	in := bufio.NewReaderSize(r, bufferSize)
-	for magic, name := range otherArchives {
-		if startsWith(in, magic) {
-			return nil, fmt.Errorf("it is compressed with %s, but only gzip is supported; decompress it, or pipe it to standard input", name)
-		}
-	}
-	if startsWith(in, "\x1f\x8b") {
+	if head, _ := in.Peek(2); string(head) == "\x1f\x8b" { // the next read returns an error again
 		unzipped, err := gzip.NewReader(in)
 		if err != nil {
 			return nil, describe(err)
 		}
 		in = bufio.NewReaderSize(unzipped, bufferSize)
 	}
-	if startsWith(in, "\xff\xfe") || startsWith(in, "\xfe\xff") {
-		decoder := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()
-		in = bufio.NewReaderSize(decoder.Reader(in), bufferSize)
+	in = bufio.NewReaderSize(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), bufferSize)
+	head, _ := in.Peek(64)
+	isText := !bytes.ContainsAny(head, "\x00\ufffd") // the second matches invalid UTF-8
+	if format := filetype.Binary(head); format != "" && !isText {
+		return nil, fmt.Errorf("it has the format %s, but only text and gzip are supported; decompress it, or pipe it to standard input", format)
 	}
-	if head, _ := in.Peek(64); jsonArray.Match(head) {
+	if jsonArray.Match(head) {
 		return nil, errArray
 	}
 	return &lineReader{in: in}, nil
-}
-
-// startsWith reports whether the input begins with prefix. It ignores a read error, because the
-// next read returns it again.
-func startsWith(in *bufio.Reader, prefix string) bool {
-	head, _ := in.Peek(len(prefix))
-	return string(head) == prefix
 }
 
 // next returns the next line without its line ending, or io.EOF. After errTooLong, the line has

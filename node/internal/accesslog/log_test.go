@@ -88,7 +88,7 @@ func TestUnreadableFilesAreExplained(t *testing.T) {
 		whole[:len(whole)-4] + "size":    "damaged",
 		whole + "text after the stream":  "damaged",
 		"[\n  {\"msec\": 1906538400}\n]": "JSON array",
-		"\x28\xb5\x2f\xfdabc":            "compressed with zstd",
+		"\x28\xb5\x2f\xfdabc":            "the format zst",
 	} {
 		log, err := Open("log", strings.NewReader(text), Config{})
 		if err == nil {

@@ -55,23 +55,22 @@ func spreadsheetVariants() map[string]string {
 		return text
 	}
 	return map[string]string{
-		"plain":              plain,
-		"byte order mark":    "\ufeff" + plain,
-		"UTF-16LE":           utf16(unicode.LittleEndian, unicode.UseBOM),
-		"UTF-16BE":           utf16(unicode.BigEndian, unicode.UseBOM),
-		"UTF-16 without BOM": utf16(unicode.LittleEndian, unicode.IgnoreBOM),
-		"semicolons":         strings.ReplaceAll(plain, ",", ";"),
-		"sep line":           "sep=:\n" + strings.ReplaceAll(plain, ",", ":"),
-		"CRLF":               strings.ReplaceAll(plain, "\n", "\r\n"),
-		"CR":                 strings.ReplaceAll(plain, "\n", "\r"),
-		"blank rows":         strings.ReplaceAll(plain, "\n", "\n,,,\n\n \n"),
-		"title rows":         "Plan\nThe \"big\" ones; May,,,\n\n" + plain,
-		"header case":        strings.Replace(plain, "org,plan,blocked,daily", ` Org , PLAN, "Blocked",Daily `, 1),
-		"plan case":          strings.Replace(plain, "pro", "Pro", 1),
-		"empty columns":      "," + strings.ReplaceAll(plain, "\n", ",,\n,"),
-		"short row":          strings.TrimSuffix(plain, ",\n"),
-		"repeated row":       plain + "acme,pro,,250000\n",
-		"customer column":    strings.NewReplacer("org", "customer", "acme", "org=acme", "müller", "ORG = müller").Replace(plain),
+		"plain":           plain,
+		"byte order mark": "\ufeff" + plain,
+		"UTF-16LE":        utf16(unicode.LittleEndian, unicode.UseBOM),
+		"UTF-16BE":        utf16(unicode.BigEndian, unicode.UseBOM),
+		"semicolons":      strings.ReplaceAll(plain, ",", ";"),
+		"sep line":        "sep=:\n" + strings.ReplaceAll(plain, ",", ":"),
+		"CRLF":            strings.ReplaceAll(plain, "\n", "\r\n"),
+		"CR":              strings.ReplaceAll(plain, "\n", "\r"),
+		"blank rows":      strings.ReplaceAll(plain, "\n", "\n,,,\n\n \n"),
+		"title rows":      "Plan\nThe \"big\" ones; May,,,\n\n" + plain,
+		"header case":     strings.Replace(plain, "org,plan,blocked,daily", ` Org , PLAN, "Blocked",Daily `, 1),
+		"plan case":       strings.Replace(plain, "pro", "Pro", 1),
+		"empty columns":   "," + strings.ReplaceAll(plain, "\n", ",,\n,"),
+		"short row":       strings.TrimSuffix(plain, ",\n"),
+		"repeated row":    plain + "acme,pro,,250000\n",
+		"customer column": strings.NewReplacer("org", "customer", "acme", "org=acme", "müller", "ORG = müller").Replace(plain),
 	}
 }
 
@@ -209,7 +208,8 @@ func TestAWrongFileIsRejectedEarly(t *testing.T) {
 	}
 	start := "org,plan\n" + strings.Repeat("a,pro\n", 150)
 	for _, c := range []struct{ start, repeated, want string }{
-		{"\x1f\x8b", "x", "compressed"},
+		{"\x1f\x8b\x08\x00", "x", "the format gz"},
+		{"o\x00r\x00g\x00", ",\x00", "UTF-16 with a byte order mark"},
 		{"", "\x00", "line 1: the text is neither"},
 		{"", "{}\n", "no header"},
 		{"", "x", "line 1: the row is longer"},

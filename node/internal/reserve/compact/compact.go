@@ -189,14 +189,9 @@ func (c *Cursor) Next(n int) string {
 
 // Number reads a signed varint.
 func (c *Cursor) Number() int64 {
-	s, zigzag := *c, uint64(0)
-	for i := 0; ; i++ {
-		zigzag |= uint64(s[i]&0x7f) << (7 * i & 63)
-		if s[i] < 0x80 {
-			*c = (*c)[i+1:]
-			return int64(zigzag>>1) ^ -int64(zigzag&1)
-		}
-	}
+	n, size := binary.Varint([]byte(*c)) // the conversion copies nothing, because Varint only reads
+	*c = (*c)[size:]
+	return n
 }
 
 // Text reads a length and that many bytes.

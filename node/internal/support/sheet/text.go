@@ -10,18 +10,22 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/openclaw/edge/node/internal/support/filetype"
 )
 
 // maxRowSize is the maximum size of a row, in bytes. It bounds the memory that an unterminated line
 // or an unclosed quote can use.
 const maxRowSize = 256 << 10
 
+const headSize = 4 << 10
+
 // textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF.
 // Legacy code pages are rejected: nothing says which one a file uses, and a wrong guess would
 // change the IDs in it.
 type textReader struct {
 	in      *bufio.Reader
-	utf16   bool
+	head    []byte // the first bytes of the file, not decoded
 	line    int    // the number of the last line read
 	unread  []byte // the part of that line that Read has not returned yet
 	rowLine int    // the number of the line on which the current row starts
@@ -29,23 +33,16 @@ type textReader struct {
 }
 
 func newTextReader(file io.Reader) (*textReader, error) {
-	t := &textReader{in: bufio.NewReaderSize(file, maxRowSize)}
-	start, err := t.peek(4)
-	startsWith := func(prefix string) bool { return bytes.HasPrefix(start, []byte(prefix)) }
-	switch {
-	case err != nil:
+	t := &textReader{in: bufio.NewReaderSize(file, headSize)}
+	start, err := t.peek(headSize)
+	if err != nil {
 		return nil, err
-	case startsWith("PK\x03\x04") || startsWith("\xd0\xcf\x11\xe0"):
-		return nil, errors.New("the file is a spreadsheet workbook or an archive; save the sheet as CSV")
-	case startsWith("\x1f\x8b") || startsWith("\x28\xb5\x2f\xfd") || startsWith("\xfd7zX"):
-		return nil, errors.New("the file is compressed; decompress it first")
-	case startsWith("OCbk"):
-		return nil, errors.New(`the file is a backup; use "openclaw-edge restore"`)
-	case startsWith("\xfe\xff") || startsWith("\x00"):
-		t.decodeUTF16(unicode.BigEndian)
-	case startsWith("\xff\xfe") || len(start) > 1 && start[1] == 0:
-		t.decodeUTF16(unicode.LittleEndian)
 	}
+	if bytes.HasPrefix(start, []byte("OCbk")) {
+		return nil, errors.New(`the file is a backup; use "openclaw-edge restore"`)
+	}
+	t.head = bytes.Clone(start)
+	t.in = bufio.NewReaderSize(transform.NewReader(t.in, unicode.BOMOverride(transform.Nop)), maxRowSize)
 	if start, err = t.peek(maxRowSize); err != nil {
 		return nil, err
 	}
@@ -64,8 +61,12 @@ func (t *textReader) peek(n int) ([]byte, error) {
 	return data, err
 }
 
-func (t *textReader) decodeUTF16(order unicode.Endianness) {
-	t.in, t.utf16 = bufio.NewReaderSize(transform.NewReader(t.in, unicode.UTF16(order, unicode.UseBOM).NewDecoder()), maxRowSize), true
+// notText returns the error for a line that is not text.
+func (t *textReader) notText() error {
+	if format := filetype.Binary(t.head); format != "" {
+		return fmt.Errorf("the file has the format %s; save a workbook's sheet as CSV, or unpack a compressed file", format)
+	}
+	return fmt.Errorf(`line %d: the text is neither UTF-8 nor UTF-16 with a byte order mark; save the file as "CSV UTF-8"`, t.line)
 }
 
 // macLines reads the format "CSV (Macintosh)", whose lines end in CR.
@@ -96,10 +97,10 @@ func (t *textReader) readLine() ([]byte, error) {
 	}
 	tooLong := errors.Is(err, bufio.ErrBufferFull) // the line may end inside a character
 	badUTF8 := !tooLong && !utf8.Valid(line)
-	badUTF16 := t.utf16 && bytes.Contains(line, []byte("\ufffd"))
+	badUTF16 := bytes.Contains(line, []byte("\ufffd")) && t.head[0] >= 0xfe // the decoder has replaced something
 	switch {
 	case bytes.IndexByte(line, 0) >= 0 || badUTF8 || badUTF16:
-		return nil, fmt.Errorf(`line %d: the text is neither UTF-8 nor UTF-16; save the file as "CSV UTF-8"`, t.line)
+		return nil, t.notText()
 	case tooLong || t.rowSize > maxRowSize:
 		return nil, fmt.Errorf("line %d: the row is longer than %d KiB; check that the file is CSV, and that each quote is closed", t.rowLine, maxRowSize>>10)
 	case errors.Is(err, io.EOF):
