@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -54,7 +55,7 @@ func (d *discards) get() discardState { return d.update(func(*discardState) {}) 
 // SaveState implements storage.LocalState.
 func (a *Agreement) SaveState() []byte {
 	s := a.discards.get()
-	if len(s.Listed)+len(s.Own)+len(s.Unproven) == 0 && s.Untried == (crdt.Edition{}) {
+	if reflect.ValueOf(s).IsZero() {
 		return nil
 	}
 	saved, _ := json.Marshal(s) // it has only numbers and strings

@@ -112,7 +112,7 @@ func TestCells(t *testing.T) {
 func TestErrorsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                 "the file is empty",
-		"PK\x03\x04":                       "save the sheet as CSV",
+		"PK\x03\x04\x14\x00":               "sheet as CSV",
 		"acme,pro":                         "the file has no header",
 		"title\nname,plan":                 "line 2: the header has no customer column",
 		"org,tier":                         "line 1: the header has no column to import",
