@@ -13,12 +13,13 @@ import (
 // advertised returns the address and port at which peers reach the node, or "" and 0 to use the
 // listening address and port. A node that listens on all interfaces prefers a private address,
 // because nodes in one network should not communicate over the internet.
-func (c *Config) advertised(ctx context.Context) (addr string, port int, err error) {
+func (g *Gossip) advertised(ctx context.Context) (addr string, port int, err error) {
+	c := &g.cfg
 	if c.advertisesName() { // see chooseAddress
 		return "", 0, nil
 	}
 	if c.Advertise != "" {
-		as, err := resolve(ctx, c.Advertise)
+		as, err := g.resolve(ctx, c.Advertise, resolveTimeout)
 		if err != nil {
 			return "", 0, fmt.Errorf("gossip: advertise address: %w", err)
 		}
@@ -28,7 +29,7 @@ func (c *Config) advertised(ctx context.Context) (addr string, port int, err err
 		return "", 0, nil
 	}
 	if ip, err := sockaddr.GetPrivateIP(); err == nil && ip != "" {
-		return c.avoidBridge(ctx, ip), 0, nil
+		return g.avoidBridge(ctx, ip), 0, nil
 	}
 	all, err := net.InterfaceAddrs()
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/persist/dial"
 )
 
 // A host name in Config.Advertise may resolve to an address that does not lead to this node, so the
@@ -19,10 +20,9 @@ import (
 // joiner's goroutine until the node has joined, and on that of keepEntry afterwards.
 
 const (
-	recheckEvery    = 2 * time.Second  // interval between checks of the name while no peer reaches the node
-	lookupTimeout   = 20 * time.Second // long enough for a resolver to give up on its first servers
-	identifyTimeout = time.Second      // for a connection, and again for its message to arrive
-	maxWitnesses    = 8                // most peers that one check asks
+	recheckEvery    = 2 * time.Second // interval between checks of the name while no peer reaches the node
+	identifyTimeout = time.Second     // for a connection, and again for its message to arrive
+	maxWitnesses    = 8               // most peers that one check asks
 )
 
 // advertisesName reports whether Advertise has a host name, rather than an IP address or nothing.
@@ -38,7 +38,7 @@ func (g *Gossip) checkName(ctx context.Context) error {
 	if !g.cfg.advertisesName() || g.cfg.AwaitAdvertise {
 		return nil
 	}
-	_, err := g.lookup.resolve(ctx, g.cfg.Advertise, resolveTimeout)
+	_, err := g.resolve(ctx, g.cfg.Advertise, resolveTimeout)
 	if dns, ok := errors.AsType[*net.DNSError](err); err == nil || ctx.Err() != nil || ok && !dns.IsNotFound {
 		return nil //nolint:nilerr // the node waits for DNS, or is stopping
 	}
@@ -91,7 +91,7 @@ func (r *runner) chooseAddress(ctx context.Context) error {
 		return err
 	}
 	hasAddress := !r.ml.Load().hidden
-	resolved, err := r.g.lookup.resolve(ctx, r.g.cfg.Advertise, lookupTimeout)
+	resolved, err := r.g.resolve(ctx, r.g.cfg.Advertise, dial.LookupTimeout)
 	if err != nil {
 		if !hasAddress {
 			return errors.New("the name does not resolve; correct it or repair DNS")
@@ -141,7 +141,7 @@ func (r *runner) chooseAddress(ctx context.Context) error {
 // peerAddresses returns the addresses of the other members and of the seeds, in random order. Those
 // of seeds may lead to this node.
 func (r *runner) peerAddresses(ctx context.Context) (addrs []netip.AddrPort) {
-	for _, e := range resolveSeeds(ctx, r.g.Seeds()) {
+	for _, e := range r.g.resolveSeeds(ctx, r.g.Seeds()) {
 		addrs = append(addrs, e.addrs...)
 	}
 	for _, m := range r.view().Members {

@@ -37,12 +37,12 @@ func (own ownAddresses) isBridge(a netip.Addr) bool {
 
 // avoidBridge returns ip, unless that belongs to a local bridge and a seed is on another machine.
 // Then it returns the address from which this machine reaches that seed.
-func (c *Config) avoidBridge(ctx context.Context, ip string) string {
+func (g *Gossip) avoidBridge(ctx context.Context, ip string) string {
 	own := listOwnAddresses()
 	if a, err := netip.ParseAddr(ip); err != nil || !own.isBridge(a) {
 		return ip
 	}
-	if source, ok := own.sourceForRemote(resolveSeeds(ctx, c.Seeds), sourceFor); ok {
+	if source, ok := own.sourceForRemote(g.resolveSeeds(ctx, g.cfg.Seeds), sourceFor); ok {
 		return source.String()
 	}
 	return ip

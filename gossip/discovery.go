@@ -94,7 +94,7 @@ func (j *joiner) probe(ctx context.Context) {
 	for ticker := time.Tick(probeEvery); ; {
 		missing := len(j.unanswered(seeds)) > 0 || slices.ContainsFunc(seeds, func(e seed) bool { return len(e.addrs) == 0 })
 		if age := time.Since(resolvedAt); age > seedsEvery || missing && age > resolveEvery {
-			seeds, resolvedAt = resolveSeeds(ctx, j.g.Seeds()), time.Now()
+			seeds, resolvedAt = j.g.resolveSeeds(ctx, j.g.Seeds()), time.Now()
 		}
 		for _, m := range j.g.View().Known {
 			if m.State != Joined && m.Counter > lastLeft {
@@ -123,12 +123,12 @@ func (j *joiner) probe(ctx context.Context) {
 	}
 }
 
-func resolveSeeds(ctx context.Context, names []string) []seed {
+func (g *Gossip) resolveSeeds(ctx context.Context, names []string) []seed {
 	seeds := make([]seed, len(names))
 	var lookups sync.WaitGroup
 	for i, name := range names {
 		lookups.Go(func() {
-			addrs, _ := resolve(ctx, name) // the error is ignored, because the Searching method reports a seed without addresses
+			addrs, _ := g.resolve(ctx, name, resolveTimeout) // the error is ignored, because the Searching method reports a seed without addresses
 			seeds[i] = seed{name, addrs}
 		})
 	}

@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"context"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -39,7 +41,9 @@ func (g *Gossip) Unlearn(m Member) {
 }
 
 // ResolveWith replaces DNS for the advertised name. Call it before Run.
-func (g *Gossip) ResolveWith(lookup lookupFunc) { g.lookup = lookup }
+func (g *Gossip) ResolveWith(lookup func(context.Context, string, string) ([]netip.Addr, error)) {
+	g.names.Resolve = lookup
+}
 
 // TakeForOld makes g read a version from the announcements of the runs whose writer ID ends in the
 // hex digit 1. Call it before Run.

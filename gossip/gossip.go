@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/persist/dial"
 )
 
 // These are described in package protocol.
@@ -92,7 +94,7 @@ const (
 type Gossip struct {
 	cfg       Config
 	keyring   *memberlist.Keyring        // nil: no encryption
-	lookup    lookupFunc                 // resolves the name in Config.Advertise
+	names     dial.Dialer                // resolves all host names
 	versionOf func(*memberlist.Node) int // the version that a node announces
 	stays     atomic.Bool                // see Stay
 	started   chan struct{}
@@ -105,6 +107,8 @@ type Gossip struct {
 	seeds        atomic.Pointer[[]string] // replaces cfg.Seeds
 	seedsChanged chan struct{}            // wakes the joiner's probe
 
+	firstAddresses []netip.Addr // see LostAddress
+
 	accept atomic.Pointer[func(net.Conn) bool] // see AcceptStreams
 }
 
@@ -113,7 +117,10 @@ func New(cfg Config) (*Gossip, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	g := &Gossip{cfg: cfg, lookup: net.DefaultResolver.LookupNetIP, versionOf: announcedVersion, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
+	g := &Gossip{cfg: cfg, versionOf: announcedVersion, started: make(chan struct{}), seedsChanged: make(chan struct{}, 1)}
+	if cfg.Transport == nil {
+		g.firstAddresses = machineAddresses()
+	}
 	g.seeds.Store(&cfg.Seeds)
 	g.counts.init()
 	if len(cfg.Keys) > 0 {

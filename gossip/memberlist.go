@@ -65,12 +65,12 @@ func (r *runner) open(ctx context.Context) error {
 	c.TCPTimeout = tcpTimeout
 	c.Logger, c.LogOutput = log.New(logWriter{r.g}, "", 0), nil
 	var err error
-	if c.AdvertiseAddr, c.AdvertisePort, err = cfg.advertised(ctx); err != nil {
+	if c.AdvertiseAddr, c.AdvertisePort, err = r.g.advertised(ctx); err != nil {
 		return err
 	}
 	inner, listening := cfg.Transport, ""
 	if inner == nil {
-		t, err := listen(ctx, cfg.Bind, c.Logger)
+		t, err := r.g.listen(ctx, cfg.Bind, c.Logger)
 		if err != nil {
 			return err
 		}
@@ -244,15 +244,9 @@ func nodeName(name string) string {
 	return name
 }
 
-// resolve looks up the addresses of a host:port.
-func resolve(ctx context.Context, hostport string) ([]netip.AddrPort, error) {
-	return lookupFunc(net.DefaultResolver.LookupNetIP).resolve(ctx, hostport, resolveTimeout)
-}
-
-// lookupFunc is net.Resolver.LookupNetIP.
-type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
-
-func (lookup lookupFunc) resolve(ctx context.Context, hostport string, timeout time.Duration) ([]netip.AddrPort, error) {
+// resolve looks up the addresses of a host:port. If that takes longer than timeout, it goes on in
+// the background, and a later call gets the result.
+func (g *Gossip) resolve(ctx context.Context, hostport string, timeout time.Duration) ([]netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(hostport)
 	if err != nil {
 		return nil, err
@@ -263,7 +257,7 @@ func (lookup lookupFunc) resolve(ctx context.Context, hostport string, timeout t
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ips, err := lookup(ctx, "ip", cmp.Or(host, "0.0.0.0")) // the host is empty in an address such as ":7946"
+	ips, err := g.names.Lookup(ctx, cmp.Or(host, "0.0.0.0")) // the host is empty in an address such as ":7946"
 	as := make([]netip.AddrPort, len(ips))
 	for i, ip := range ips {
 		as[i] = netip.AddrPortFrom(ip.Unmap(), uint16(n))

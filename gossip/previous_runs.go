@@ -110,7 +110,7 @@ func (r *runner) endSuccession() {
 // joinsOnlyItself reports whether every entry of the join list leads to this node.
 func (j *joiner) joinsOnlyItself(ctx context.Context) bool {
 	replies := map[netip.AddrPort]reply{}
-	for _, e := range resolveSeeds(ctx, j.seeds()) {
+	for _, e := range j.g.resolveSeeds(ctx, j.seeds()) {
 		for _, a := range e.addrs {
 			if j.isOurs(a.String()) || j.responds(ctx, memberName(j.g.cfg.Node, j.g.cfg.Writer), a) {
 				replies[a] = fromSelf

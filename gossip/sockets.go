@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/openclaw/edge/persist/dial"
 )
 
 const (
@@ -33,8 +35,8 @@ type sockets struct {
 
 // listen opens the sockets. With port 0, the system picks the TCP port. If the same UDP port is in
 // use, listen tries again.
-func listen(ctx context.Context, bind string, logger *log.Logger) (*sockets, error) {
-	as, err := resolve(ctx, bind)
+func (g *Gossip) listen(ctx context.Context, bind string, logger *log.Logger) (*sockets, error) {
+	as, err := g.resolve(ctx, bind, dial.LookupTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: bind address: %w", err)
 	}

@@ -49,7 +49,7 @@ func TestPacketsKeepTheirBytesAndSender(t *testing.T) {
 
 // openSockets returns sockets whose channels are emptied during the shutdown.
 func openSockets(t *testing.T, bind string) *sockets {
-	s, err := listen(t.Context(), bind, log.New(io.Discard, "", 0))
+	s, err := new(Gossip).listen(t.Context(), bind, log.New(io.Discard, "", 0))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,20 +117,36 @@ func KindOf(err error) Kind {
 	return Failed
 }
 
+// Destination says where snapshots go.
+type Destination uint8
+
+const (
+	ToPrimary  Destination = iota
+	ToFallback             // it works, and the primary store fails or lacks something that it has
+	ToDisk                 // only that, because the shared stores fail
+	ToNowhere
+)
+
+// String returns the role of the store, as the API names it, or "none".
+func (d Destination) String() string { return [...]string{"primary", "fallback", "local", "none"}[d] }
+
+// FallbackActive reports whether snapshots go to the fallback store.
+func (s Stats) FallbackActive() bool { return s.WritesTo == ToFallback }
+
 // Stats is what snapshot.Snapshots did since New.
 type Stats struct {
-	FallbackActive bool      // Primary fails, or something waits in Fallback for it
-	Pending        int       // segments in Fallback whose content Primary has not acknowledged
-	LastSnapshot   time.Time // what changed before is stored: when the newest round that left nothing unstored began; zero: none
-	LastOnDisk     time.Time // like LastSnapshot, for the copy on the node's disk beside shared stores
-	LastReconcile  time.Time // end of the newest that succeeded; zero: none
-	Reconciles     map[string]uint64
-	Stores         []StoreStats      // primary, fallback, disk; those that there are
-	SetAside       map[string]uint64 // by reason: damaged, newer, cluster, key, refused
-	Restored       Restored          // grows until the stores have shown their newest
-	Finishing      Finishing         // of a clean stop
-	Unread         []string          // names of the stores that were never read completely
-	Writers        []string          // names of the nodes that had values in a store when it was last listed, sorted
+	WritesTo      Destination // as of the latest snapshot
+	Pending       int         // segments in Fallback whose content Primary has not acknowledged
+	LastSnapshot  time.Time   // what changed before is stored: when the newest round that left nothing unstored began; zero: none
+	LastOnDisk    time.Time   // like LastSnapshot, for the copy on the node's disk beside shared stores
+	LastReconcile time.Time   // end of the newest that succeeded; zero: none
+	Reconciles    map[string]uint64
+	Stores        []StoreStats      // primary, fallback, disk; those that there are
+	SetAside      map[string]uint64 // by reason: damaged, newer, cluster, key, refused
+	Restored      Restored          // grows until the stores have shown their newest
+	Finishing     Finishing         // of a clean stop
+	Unread        []string          // names of the stores that were never read completely
+	Writers       []string          // names of the nodes that had values in a store when it was last listed, sorted
 }
 
 // StoreStats is what a store acknowledged.

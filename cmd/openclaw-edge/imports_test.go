@@ -12,10 +12,10 @@ import (
 
 // layers is what each package may import of this module. Packages that are not listed go by the
 // line of the directory above them. crdt, gossip and persist do not know each other, but for
-// crdt/wire and persist/datafile.
+// crdt/wire, persist/datafile and persist/dial.
 var layers = map[string][]string{
 	"crdt":    {"crdt/..."},
-	"gossip":  {"gossip/protocol", "persist/datafile"},
+	"gossip":  {"gossip/protocol", "persist/datafile", "persist/dial"},
 	"persist": {"persist/...", "crdt/wire"},
 
 	"gossip/protocol": {"crdt/wire/varint"},

@@ -12,7 +12,6 @@ package cloudflare
 import (
 	"cmp"
 	"errors"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"github.com/cloudflare/cloudflare-go/v7/option"
 
 	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/persist/dial"
 )
 
 // Config says which namespace to use, and with which token.
@@ -111,8 +111,7 @@ func (cfg Config) problem() string {
 // newTransport makes a transport that opens a connection for each request. When a connection that
 // was used before breaks, net/http repeats a GET by itself, and the budget would not count that.
 func newTransport() *http.Transport {
-	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
+	t := new(dial.Dialer).Transport()
 	t.TLSHandshakeTimeout = 5 * time.Second
 	t.DisableKeepAlives = true
 	return t

@@ -43,7 +43,7 @@ var faults = []struct {
 	{"524", kv.Fault{Kind: kv.HTML, Status: 524}, persist.Unknown, 1, 0, ""},
 	{"401", kv.Fault{Kind: kv.Failure, Status: 401, Code: 10000}, persist.Denied, 1, 0, "token_env"},
 	{"403", kv.Fault{Kind: kv.Failure, Status: 403, Code: 9109}, persist.Denied, 1, 0, "Workers KV Storage"},
-	{"403 page", kv.Fault{Kind: kv.HTML, Status: 403}, persist.Denied, 1, 0, "token_env"},
+	{"403 page", kv.Fault{Kind: kv.HTML, Status: 403}, persist.Denied, 1, 0, "a proxy or a firewall"},
 	{"400 6003", kv.Fault{Kind: kv.Failure, Status: 400, Code: 6003}, persist.Denied, 1, 0, "token_env"},
 	{"404 10013", kv.Fault{Kind: kv.Failure, Status: 404, Code: 10013}, persist.Misconfigured, 1, 0, "namespace_id"},
 	{"404 7003", kv.Fault{Kind: kv.Failure, Status: 404, Code: 7003}, persist.Misconfigured, 1, 0, "account_id"},

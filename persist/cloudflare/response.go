@@ -86,6 +86,7 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	}
 	status, now := res.StatusCode, time.Now()
 	wait, named := parseRetryAfter(res.Header.Get("Retry-After"), now)
+	isRefusal := status == http.StatusUnauthorized || status == http.StatusForbidden
 	kind := persist.Failed
 	advice := ""
 	until := time.Time{}
@@ -105,7 +106,9 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 		kind, advice = persist.Rejected, "the request is too large"
 	case status < 500 && has(misconfiguredCodes...):
 		kind, advice = persist.Misconfigured, checkIDs
-	case status == http.StatusUnauthorized, status == http.StatusForbidden, status < 500 && has(deniedCodes...):
+	case isRefusal && !ofAPI:
+		kind, advice = persist.Denied, "a proxy or a firewall has probably answered; let it pass this machine's calls to Cloudflare's API, and check base_url"
+	case isRefusal, status < 500 && has(deniedCodes...):
 		kind, advice = persist.Denied, checkToken
 	case status < 500 && has(rejectedCodes...):
 		kind = persist.Rejected

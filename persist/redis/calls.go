@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -123,6 +124,7 @@ func (r *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error
 
 // scan returns all keys that begin with prefix, each once, in order.
 func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
+	defer r.interruptOnCancel(ctx)()
 	var mu sync.Mutex // a cluster's masters are scanned at the same time
 	found := map[string]bool{}
 	pattern := globEscape.Replace(prefix) + "*"
@@ -204,6 +206,22 @@ func (r *Store) send(ctx context.Context, client goredis.Cmdable, keys []persist
 		}
 		return nil
 	})
+}
+
+// interruptOnCancel keeps a server that hangs from delaying the stop of a node.
+func (r *Store) interruptOnCancel(ctx context.Context) (stop func()) {
+	done := make(chan struct{})
+	disarm := context.AfterFunc(ctx, func() {
+		defer close(done)
+		if errors.Is(ctx.Err(), context.Canceled) {
+			r.conns.interrupt()
+		}
+	})
+	return func() {
+		if !disarm() {
+			<-done // or it could interrupt the next call
+		}
+	}
 }
 
 // withTimeout returns a context with the timeout for a call that sends or expects size bytes.

@@ -64,6 +64,7 @@ const rights = "grant the user these ACL rules: ~rating_* +EVAL +HGET +HSET +HMG
 // classify returns the kind of an error, and advice for the operator.
 func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	var dial *net.OpError
+	var name *net.DNSError
 	switch {
 	case errors.Is(err, errNotSent):
 		return persist.Failed, "nothing was sent"
@@ -90,6 +91,8 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 			}
 		}
 		return persist.Failed, "see the server's log"
+	case errors.As(err, &name):
+		return persist.Failed, "the name does not resolve; check the address in the Redis URL, and this machine's name servers"
 	case errors.Is(err, errNoMaster):
 		return persist.Failed, "no sentinel is reachable; check that they are running and that their addresses are correct"
 	case errors.As(err, &dial) && dial.Op == "dial", errors.Is(err, syscall.ECONNREFUSED):
@@ -99,7 +102,7 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	case errors.Is(err, goredis.ErrClosed):
 		return persist.Failed, "the store is closed"
 	case isTimeout(err):
-		return persist.Unknown, "the server did not respond in time" + tried(o)
+		return persist.Unknown, "the server did not respond in time; if it is only slow, add ?read_timeout=30s to the Redis URL" + tried(o)
 	case errors.Is(err, context.Canceled), isEnd(err):
 		return persist.Unknown, "the connection closed before the response arrived" + tried(o)
 	}

@@ -25,6 +25,7 @@ type route struct {
 // replaced, it sends the commands once more. The retry is needed because a dead server sends no
 // redirect, and this may be the last call of a node that is stopping.
 func (r *Store) pipeline(ctx context.Context, keys []persist.Entry, command func(persist.Entry) []any) ([]goredis.Cmder, error) {
+	defer r.interruptOnCancel(ctx)()
 	first, err := r.route(ctx, keys)
 	if err != nil {
 		return nil, err
@@ -84,7 +85,7 @@ func (r *Store) reroute(ctx context.Context, keys []persist.Entry, failed route)
 	if !ok {
 		return failed, false
 	}
-	within, cancel := context.WithTimeout(ctx, slotMapTries*r.timeout)
+	within, cancel := context.WithTimeout(ctx, slotMapTries*r.askTimeout)
 	defer cancel()
 	// ForEachMaster reloads the slot map and waits for it, which ReloadState does not. If that
 	// fails, the map stays as it is.
@@ -100,7 +101,7 @@ func (r *Store) clusterMasters(ctx context.Context, keys []persist.Entry) (maste
 	if !ok {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, slotMapTries*r.timeout)
+	ctx, cancel := context.WithTimeout(ctx, slotMapTries*r.askTimeout)
 	defer cancel()
 	masters = make([]*goredis.Client, len(keys))
 	for i, e := range keys {

@@ -33,8 +33,8 @@ type Config struct {
 	//	redis://[[user]:password@]node[:port][?addr=node2:port…]    with Cluster
 	//
 	// Other parameters are skip_verify=true (TLS without checking the certificate, not for
-	// clusters), dial_timeout (default 500ms, with TLS 1s) and read_timeout (1s, and a second more
-	// for each MiB that is sent or expected).
+	// clusters), dial_timeout (default 3s, for TCP) and read_timeout (8s, including the time to
+	// connect, and a second more for each MiB that is sent or expected).
 	URL     string
 	Cluster bool // URL names a node of a Redis Cluster; one is enough
 
@@ -44,11 +44,13 @@ type Config struct {
 // Store is a persist.Store for one Redis database. If the server does not respond, every call runs
 // into its timeout. The caller decides when to retry.
 type Store struct {
-	client    goredis.UniversalClient // nil with Sentinel
-	sentinels *sentinels              // nil without Sentinel
-	opts      *goredis.UniversalOptions
-	address   string
-	timeout   time.Duration
+	client     goredis.UniversalClient // nil with Sentinel
+	sentinels  *sentinels              // nil without Sentinel
+	opts       *goredis.UniversalOptions
+	address    string
+	conns      *connections
+	timeout    time.Duration
+	askTimeout time.Duration // for a sentinel or a slot map, where another server can be asked instead
 
 	readsSlowly atomic.Bool // see slowReads
 }
@@ -59,8 +61,9 @@ var _ interface {
 } = (*Store)(nil)
 
 const (
-	dialTimeout = 500 * time.Millisecond
-	callTimeout = time.Second
+	// At a round trip of 400 ms, a new connection needs 2 s for TCP, TLS and the login, and as long
+	// again for TCP's slow start. A timeout closes it, so a shorter one would fail again and again.
+	callTimeout = 8 * time.Second
 	maxConns    = 16
 )
 
@@ -74,18 +77,24 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, &persist.Error{Store: "redis", Op: "open", Kind: persist.Misconfigured, Err: err}
 	}
-	r := &Store{opts: opts, timeout: opts.ReadTimeout, address: addressOf(opts)}
+	r := &Store{opts: opts, timeout: opts.ReadTimeout, address: addressOf(opts), conns: &connections{opts: opts}}
+	r.askTimeout = max(r.timeout/2, min(r.timeout, callTimeout/2))
+	r.conns.Timeout = max(0, opts.DialTimeout)
+	opts.DialTimeout = max(opts.DialTimeout, r.timeout) // go-redis applies it to the lookup and to TLS too
+	if opts.Dialer == nil {
+		opts.Dialer = r.conns.dial
+	}
 	// Each call has a context with a deadline. The client's own timeout has to be longer than any
 	// of these.
 	opts.ReadTimeout += (slowReads*persist.MaxValue>>20 + 1) * time.Second
 	opts.WriteTimeout = opts.ReadTimeout
 	if opts.MasterName != "" {
-		r.sentinels = &sentinels{opts: opts, timeout: r.timeout, addrs: slices.Clone(opts.Addrs)}
+		r.sentinels = &sentinels{opts: opts, timeout: r.askTimeout, addrs: slices.Clone(opts.Addrs)}
 		return r, nil
 	}
 	r.client = goredis.NewUniversalClient(opts)
 	if cluster, ok := r.client.(*goredis.ClusterClient); ok {
-		cluster.OnNewNode(func(server *goredis.Client) { server.AddHook(clusterHook{r.timeout}) })
+		cluster.OnNewNode(func(server *goredis.Client) { server.AddHook(clusterHook{r.askTimeout}) })
 	}
 	return r, nil
 }

@@ -253,7 +253,7 @@ func TestASlowLineHasTimeForALargeSnapshot(t *testing.T) {
 		if err := r.Get(t.Context(), []persist.Entry{{Key: "its size is not known"}}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if want := []string{"2 in 3s", "1 in 2s", "500 in 1s", "1 in 1s", "1 in 2s"}; !slices.Equal(notes.pipelines, want) {
+		if want := []string{"2 in 10s", "1 in 9s", "500 in 8s", "1 in 8s", "1 in 9s"}; !slices.Equal(notes.pipelines, want) {
 			t.Errorf("%q, want %q", notes.pipelines, want)
 		}
 	})

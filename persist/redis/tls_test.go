@@ -48,7 +48,7 @@ func TestServersOfAClusterMayHaveTheirOwnCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.TLSConfig.RootCAs = c.trusted.Client(nil).RootCAs
-		conn, err := o.Dialer(t.Context(), "tcp", server.Addr().String())
+		conn, err := (&connections{opts: o}).dial(t.Context(), "tcp", server.Addr().String())
 		if (err == nil) != c.good || err != nil && !isTLS(err) {
 			t.Errorf("%+v: %v", c, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net"
 	"net/url"
@@ -20,8 +19,8 @@ var errURL = errors.New("invalid Redis URL: use redis://[[user]:password@]host[:
 	"percent-encode (%XX) everything except letters and digits; the accepted parameters are addr, master_name, username, password, " +
 	"db, skip_verify, dial_timeout and read_timeout")
 
-// parseURL converts the URL to client options. It overrides most go-redis defaults, with which a
-// failing call would take many seconds.
+// parseURL converts the URL to client options. It overrides the go-redis defaults that would repeat a
+// failing call many times.
 func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -53,12 +52,6 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	if err != nil {
 		return nil, errURL
 	}
-	if o.DialTimeout <= 0 {
-		o.DialTimeout = dialTimeout
-		if o.TLSConfig != nil {
-			o.DialTimeout *= 2 // one more round trip, and signatures to check
-		}
-	}
 	if o.ReadTimeout <= 0 {
 		o.ReadTimeout = callTimeout
 	}
@@ -87,7 +80,7 @@ func singleOptions(text string) (*goredis.UniversalOptions, error) {
 	}
 	if p.Network == "unix" {
 		o.Dialer = func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return (&net.Dialer{Timeout: o.DialTimeout}).DialContext(ctx, "unix", addr)
+			return new(net.Dialer).DialContext(ctx, "unix", addr)
 		}
 	}
 	return o, nil
@@ -97,9 +90,6 @@ func sentinelOptions(text string) (*goredis.UniversalOptions, error) {
 	p, err := goredis.ParseFailoverURL(text)
 	if err != nil {
 		return nil, err
-	}
-	if p.TLSConfig != nil {
-		p.TLSConfig.ServerName = "" // this was the first sentinel's name, but each server must be verified with its own
 	}
 	if p.Password == "" { // go-redis applies the credentials before the @ to the sentinels only
 		p.Username, p.Password = cmp.Or(p.Username, p.SentinelUsername), p.SentinelPassword
@@ -120,48 +110,8 @@ func clusterOptions(text string) (*goredis.UniversalOptions, error) {
 	if p.TLSConfig != nil {
 		p.TLSConfig.MinVersion = tls.VersionTLS12
 	}
-	o := &goredis.UniversalOptions{
+	return &goredis.UniversalOptions{
 		Addrs: p.Addrs, IsClusterMode: true, Username: p.Username, Password: p.Password,
 		DialTimeout: p.DialTimeout, ReadTimeout: p.ReadTimeout, TLSConfig: p.TLSConfig,
-	}
-	if o.TLSConfig != nil {
-		o.Dialer = clusterDialer(o)
-	}
-	return o, nil
-}
-
-// clusterDialer connects to the servers of a Redis Cluster with TLS. Some clusters have one
-// certificate, for the name in the URL, and announce only the addresses of their servers. In
-// others, each server has a certificate for its own address. Both are accepted.
-func clusterDialer(o *goredis.UniversalOptions) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		own, _, err := net.SplitHostPort(addr)
-		if err != nil {
-			return nil, err
-		}
-		c := o.TLSConfig.Clone()
-		shared := c.ServerName // from the URL
-		if net.ParseIP(own) == nil {
-			c.ServerName = own // for SNI, which allows host names but not IP addresses
-		}
-		c.InsecureSkipVerify = true // VerifyConnection checks the certificate, for either name
-		c.VerifyConnection = func(s tls.ConnectionState) error {
-			err := verify(s, c.RootCAs, own)
-			if err != nil && verify(s, c.RootCAs, shared) == nil {
-				return nil
-			}
-			return err
-		}
-		return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: o.DialTimeout}, Config: c}).DialContext(ctx, network, addr)
-	}
-}
-
-// verify checks a certificate as crypto/tls does by default.
-func verify(s tls.ConnectionState, roots *x509.CertPool, name string) error {
-	chain := x509.VerifyOptions{Roots: roots, DNSName: name, Intermediates: x509.NewCertPool()}
-	for _, cert := range s.PeerCertificates[1:] {
-		chain.Intermediates.AddCert(cert)
-	}
-	_, err := s.PeerCertificates[0].Verify(chain)
-	return err
+	}, nil
 }

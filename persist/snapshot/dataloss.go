@@ -13,7 +13,7 @@ import (
 )
 
 // verifyTimeout is the longest wait for the listing of verifyPrimary.
-const verifyTimeout = 3 * time.Second
+const verifyTimeout = 5 * time.Second
 
 // verifyPrimary is called before a snapshot that somebody relies on, and covers a primary store
 // that checkStores leaves out, such as KV. It has each base written again that it cannot find

@@ -14,7 +14,7 @@ import (
 const (
 	finishGiveUp = 5 * time.Second  // how long Finish keeps retrying without any progress
 	finishRetry  = time.Second      // pause between two passes
-	finishCall   = 11 * time.Second // timeout for a store call, plus two seconds for each MiB; longer than the stores' own timeouts
+	finishCall   = 14 * time.Second // timeout for a store call, plus two seconds for each MiB; longer than the stores' own timeouts
 )
 
 // Finish saves the final snapshot after Run has returned, when the node stops. It keeps retrying as

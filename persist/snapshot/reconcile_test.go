@@ -125,7 +125,7 @@ func TestRecoveryEmptiesFallbackSoon(t *testing.T) {
 		}
 		kv.setFault(nil)
 		time.Sleep(4 * time.Minute)
-		if s := h.Stats(); s.Pending != 0 || s.FallbackActive || len(redis.values()) != 0 || len(kv.values()) != toySegments {
+		if s := h.Stats(); s.Pending != 0 || s.FallbackActive() || len(redis.values()) != 0 || len(kv.values()) != toySegments {
 			t.Errorf("pending %d, redis %d, kv %d", s.Pending, len(redis.values()), len(kv.values()))
 		}
 	})

@@ -231,15 +231,20 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 		}
 	}
 	p, f := m.targets[primary], m.targets[fallback]
-	active := f != nil && (pending > 0 || p.lastErr != nil)
+	to := m.destination(pending)
 	switch {
-	case active && !m.stats.FallbackActive:
+	case to == m.stats.WritesTo:
+	case to == persist.ToFallback:
 		m.log.Warn("persist: writing to the fallback store", "store", f.store.Name(), "pending_segments", pending)
-	case !active && m.stats.FallbackActive:
+	case to == persist.ToDisk:
+		m.log.Warn("persist: no shared store works; snapshots go only to this node's disk")
+	case to == persist.ToNowhere:
+		m.log.Warn("persist: no store works; snapshots are not saved")
+	case m.stats.WritesTo == persist.ToFallback && pending == 0:
 		m.log.Info("persist: fallback ended; the primary store has all segments again", "store", p.store.Name())
 	}
 	m.updateStats(func(s *persist.Stats) {
-		s.Pending, s.FallbackActive = pending, active
+		s.Pending, s.WritesTo = pending, to
 		if unstored == 0 && unsure == nil {
 			s.LastSnapshot = begin
 		}
@@ -256,6 +261,20 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 		why = errors.New("rejected by the stores")
 	}
 	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
+}
+
+// destination derives where snapshots go. All messages, metrics and pages read its result.
+func (m *Manager) destination(pending int) persist.Destination {
+	works := func(r role) bool { return m.targets[r] != nil && m.targets[r].lastErr == nil }
+	switch {
+	case works(fallback) && (pending > 0 || !works(primary)):
+		return persist.ToFallback
+	case works(primary):
+		return persist.ToPrimary
+	case works(disk):
+		return persist.ToDisk
+	}
+	return persist.ToNowhere
 }
 
 // trimLocal deletes from the local stores what a complete snapshot has made obsolete: retired

@@ -37,7 +37,7 @@ func TestNothingChangedWritesNothing(t *testing.T) {
 				t.Errorf("%s: one changed segment wrote %v", m.name, p[1:])
 			}
 		}
-		if s := h.Stats(); time.Since(s.LastSnapshot) > 15*time.Second || s.FallbackActive || s.Reconciles[persist.ReconcileOK] < 10 {
+		if s := h.Stats(); time.Since(s.LastSnapshot) > 15*time.Second || s.FallbackActive() || s.Reconciles[persist.ReconcileOK] < 10 {
 			t.Errorf("%+v", s)
 		}
 	})
@@ -64,8 +64,8 @@ func TestFallbackTakesExactlyWhatPrimaryRefused(t *testing.T) {
 		if p := redis.puts(); len(p) != 1 || len(p[0]) != 1 || !strings.Contains(p[0][0], ":02:") {
 			t.Fatalf("redis got %v", p)
 		}
-		if s := h.Stats(); s.Pending != 1 || !s.FallbackActive {
-			t.Errorf("pending %d, active %v", s.Pending, s.FallbackActive)
+		if s := h.Stats(); s.Pending != 1 || !s.FallbackActive() {
+			t.Errorf("pending %d, active %v", s.Pending, s.FallbackActive())
 		}
 		if err := h.Snapshot(t.Context()); err != nil || redis.count("put") != 1 {
 			t.Errorf("%v; the same content went to redis %d times", err, redis.count("put"))
@@ -82,13 +82,13 @@ func TestWhoLeavesSomethingInTheFallbackClearsItUp(t *testing.T) {
 		h := mustNew(t, toyConfig(y, kv, redis, nil))
 		y.raise(2, "x", 1)
 		kv.failing(persist.Failed)
-		if err := h.Snapshot(t.Context()); err != nil || !h.Stats().FallbackActive {
+		if err := h.Snapshot(t.Context()); err != nil || !h.Stats().FallbackActive() {
 			t.Fatal(err, h.Stats())
 		}
 		owner = false
 		kv.setFault(nil)
 		time.Sleep(time.Minute)
-		if err := h.Snapshot(t.Context()); err != nil || h.Stats().FallbackActive || len(kv.puts()) == 0 {
+		if err := h.Snapshot(t.Context()); err != nil || h.Stats().FallbackActive() || len(kv.puts()) == 0 {
 			t.Errorf("%v, %+v", err, h.Stats())
 		}
 	})
@@ -116,7 +116,7 @@ func TestAnHoursOutageIsNoStorm(t *testing.T) {
 		if n := kv.count("list") + kv.count("get"); n > 100 {
 			t.Errorf("kv was read %d times", n)
 		}
-		if s := h.Stats(); !s.LastSnapshot.IsZero() || !s.FallbackActive {
+		if s := h.Stats(); !s.LastSnapshot.IsZero() || s.WritesTo != persist.ToNowhere {
 			t.Errorf("a snapshot is claimed, or that kv works: %+v", s)
 		}
 		kv.setFault(nil)

@@ -148,7 +148,7 @@ func (m *Manager) noteHealth(r role, op string, err error) {
 		switch {
 		case op == "put":
 			t.failed.put = err
-		case r == fallback && !s.FallbackActive:
+		case r == fallback && s.WritesTo == persist.ToPrimary:
 			t.failed.put, t.failed.other = nil, err
 		default:
 			t.failed.other = err
@@ -216,7 +216,7 @@ func (m *Manager) noteResult(r role, err error) {
 		t.nextPut = now.Add(wait)
 	}
 	if t.lastErr == nil || persist.KindOf(t.lastErr) != persist.KindOf(err) {
-		m.log.Warn("persist: store is failing; its segments are retried later or written to the fallback store", "store", t.store.Name(),
+		m.log.Warn("persist: store is failing; its segments are retried later", "store", t.store.Name(),
 			"kind", persist.KindOf(err).String(), "error", err)
 	}
 	t.lastErr = err

@@ -176,6 +176,11 @@ func (w *watch) stores(s *sight, say func(text, tone string)) {
 		slices.Sort(falls)
 		say("fallback started: snapshots go to Redis on "+strings.Join(falls, ", "), bad)
 	} else if len(falls) == 0 && len(was) > 0 {
-		say("fallback ended: snapshots go to KV again", good)
+		isUnsaved := func(n *nodeSight) bool { return n.Up && n.Cluster.Store.WritesTo != "primary" }
+		if slices.ContainsFunc(s.nodes, isUnsaved) {
+			say("Redis is failing too: snapshots reach no shared store", bad)
+		} else {
+			say("fallback ended: snapshots go to KV again", good)
+		}
 	}
 }

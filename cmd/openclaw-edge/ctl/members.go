@@ -132,6 +132,7 @@ func storeText(st *api.StoreState) string {
 	if st.FallbackActive {
 		text += ", using the Redis fallback"
 	}
+	text += map[string]string{"local": ", saving only to the disk", "none": ", no store takes snapshots"}[st.WritesTo]
 	if st.PendingSegments > 0 {
 		text += ", " + Plural(st.PendingSegments, "segment") + " waiting to be copied to KV"
 	}

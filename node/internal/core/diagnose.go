@@ -108,7 +108,7 @@ func (n *Node) facts() *findings.State {
 	for _, store := range stats.Stores {
 		s.StoreErrors = append(s.StoreErrors, store.Error)
 	}
-	s.Stores, s.UsesFallback = n.storeHealth(stats), stats.FallbackActive
+	s.Stores, s.UsesFallback = n.storeHealth(stats), stats.FallbackActive()
 	if n.storage.Enabled() {
 		s.SnapshotEvery = n.cfg.Persist.SnapshotEvery
 	}
@@ -124,6 +124,9 @@ func (n *Node) facts() *findings.State {
 	s.Shortage = n.shortage()
 
 	s.Join, s.Obstacles = n.gossip.Seeds(), n.gossip.Obstacles()
+	if !s.Majority || len(s.Broken) > 0 {
+		s.LostAddress = n.gossip.LostAddress()
+	}
 	s.Cluster, s.Advertise = n.cfg.Cluster, n.cfg.Advertise
 	s.Rejected = n.Limiter.Rejections().Causes()
 	n.server.Describe(s)

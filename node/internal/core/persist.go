@@ -45,7 +45,10 @@ func (n *Node) Snapshot(ctx context.Context) error {
 // storeState is for GET /v1/cluster.
 func (n *Node) storeState() api.StoreState {
 	stats := n.storage.Stats()
-	s := api.StoreState{FallbackActive: stats.FallbackActive, PendingSegments: stats.Pending}
+	s := api.StoreState{FallbackActive: stats.FallbackActive(), PendingSegments: stats.Pending}
+	if len(stats.Stores) > 0 {
+		s.WritesTo = stats.WritesTo.String()
+	}
 	if !stats.LastSnapshot.IsZero() {
 		at := stats.LastSnapshot.UTC()
 		s.LastSnapshot = &at

@@ -44,7 +44,7 @@ var (
 var asideReasons = []string{"damaged", "newer", "cluster", "key", "refused"}
 
 func (s *StoreStats) collect(gauge, counter func(d *prometheus.Desc, v float64, labels ...string)) {
-	gauge(descFallback, truthValue(s.FallbackActive))
+	gauge(descFallback, truthValue(s.FallbackActive()))
 	gauge(descPending, float64(s.Pending), s.Fallback)
 	gauge(descSnapshot, timestamp(s.LastSnapshot))
 	gauge(descSnapshotEvery, s.SnapshotEvery.Seconds())

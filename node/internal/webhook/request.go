@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/persist/dial"
 )
 
 const (
@@ -30,10 +30,12 @@ const (
 // newClient returns a client that follows no redirects. transport may be nil.
 func newClient(transport http.RoundTripper) *http.Client {
 	if transport == nil {
-		transport = &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: requestTimeout}).DialContext, TLSHandshakeTimeout: requestTimeout,
-			MaxIdleConnsPerHost: maxInFlight, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxResponse,
-		}
+		t := new(dial.Dialer).Transport()
+		t.ForceAttemptHTTP2 = false
+		t.MaxIdleConnsPerHost = maxInFlight
+		t.IdleConnTimeout = time.Minute
+		t.MaxResponseHeaderBytes = maxResponse
+		transport = t
 	}
 	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	fetchTimeout = 5 * time.Second
+	fetchTimeout = 8 * time.Second // a resolver waits 5 s for a dead first server
 	maxRedirects = 5
 )
 

@@ -116,7 +116,7 @@ func TestAReloadWithAWrongURLKeepsTheKeysAndSaysSo(t *testing.T) {
 		expectOne(t, f.Problems(), "status 503")
 		server.Hang()
 		expectOne(t, f.Reload(wrong), "has not responded")
-		f.sleep(fetchTimeout)
+		f.sleep(fetchTimeout - reloadWait)
 		if warnings := f.Reload(urlConfig()); warnings != nil || f.Problems() != nil || strings.Contains(f.log.String(), "secret") {
 			t.Errorf("after the revert: %q, %q, and the log\n%s", warnings, f.Problems(), f.log.String())
 		}

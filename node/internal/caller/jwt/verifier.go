@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/request/key"
 	"github.com/openclaw/edge/node/internal/settings/jwks"
+	"github.com/openclaw/edge/persist/dial"
 )
 
 const (
@@ -42,8 +43,10 @@ type Verifier struct {
 
 // New returns a Verifier without a config.
 func New(log *slog.Logger) *Verifier {
+	transport := new(dial.Dialer).Transport()
+	transport.DisableKeepAlives = true
 	return &Verifier{
-		log: log, transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true},
+		log: log, transport: transport,
 		changed: make(chan struct{}, 1), unknownKey: make(chan struct{}, 1), nextRefresh: make(chan struct{}),
 	}
 }

@@ -66,6 +66,12 @@ func diagnose(s *State) []finding {
 	}
 	switch {
 	case s.WaitsFor == lifecycle.Exit:
+	case s.LostAddress != "": // what else it sees of the cluster follows from that
+		d.add(finding{
+			id: "address_lost", severity: critical, nodes: []string{s.Node}, isLogged: true,
+			problem: "this machine no longer has the address " + s.LostAddress + ", at which the other nodes look for this one",
+			action:  "give the machine that address again; or restart this node, after correcting --gossip and --advertise if they have it",
+		})
 	case s.isResuming():
 		d.add(s.resuming())
 	default:

@@ -180,8 +180,9 @@ func TestEachSituationHasItsFinding(t *testing.T) {
 		{"KV is down", func(s *State) { s.Stores[0].Healthy, s.UsesFallback = false, true }, "primary_store_failing", 1, "Cloudflare KV, is failing.*snapshots go to Redis", "old"},
 		{"both stores are down", func(s *State) {
 			s.Stores[0].Healthy, s.Stores[1].Healthy = false, false
-			s.UsesFallback, s.SnapshotAge = true, 10*time.Minute
-		}, "snapshot_too_old primary_store_failing fallback_store_failing", 1, "do not restart", "snapshots go to"},
+			s.SnapshotAge = 10 * time.Minute
+		}, "snapshot_too_old primary_store_failing fallback_store_failing", 1, "do not restart", "snapshots go to|if Cloudflare KV failed"},
+		{"the address is gone", func(s *State) { lose(s, ap); lose(s, us); s.LostAddress = "10.0.0.1" }, "address_lost", 0, "no longer has the address 10.0.0.1.*restart", "do not restart"},
 		{"no snapshot at all", func(s *State) { s.SnapshotAge = 0 }, "snapshot_too_old", 1, "no snapshot yet", ""},
 
 		{"it is joining", func(s *State) { s.WaitsFor, s.SnapshotAge = lifecycle.Peers, 0 }, "not_ready", 1, "joining: looking.*check that its --join", "snapshot"},

@@ -2,7 +2,6 @@ package findings
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -71,12 +70,13 @@ func (s *State) failingStore(store api.StoreHealth, failure string) finding {
 		problem: fmt.Sprintf("the %s store, %s, is failing", store.Role, store.Name),
 		action:  failure + "; once that is repaired, this node uses the store again within about a minute",
 	}
-	hasFallback := slices.ContainsFunc(s.Stores, func(other api.StoreHealth) bool { return other.Role == "fallback" && other.Healthy })
 	switch {
 	case store.Role == "fallback":
 		f.alert = "OpenClawReconcileStale"
-		f.problem += ", so snapshots would have nowhere to go if " + s.Stores[0].Name + " failed"
-	case store.Role == "primary" && hasFallback && s.UsesFallback:
+		if s.Stores[0].Healthy {
+			f.problem += ", so no shared store would take snapshots if " + s.Stores[0].Name + " failed"
+		}
+	case store.Role == "primary" && s.UsesFallback:
 		f.alert = "OpenClawStoreFallbackActive"
 		f.problem += ", so snapshots go to " + s.Stores[1].Name
 		f.action = failure + "; once the store recovers, the data is copied back automatically"

@@ -67,8 +67,10 @@ type State struct {
 
 	UnknownWriters []string // the nodes that have values in the stores, and were never members
 
+	LostAddress string // see gossip.Gossip.LostAddress
+
 	Shortage *Shortage // nil unless the node is near --max-memory
-	Denying []string // the limits that are at max_buckets, and so deny new keys
+	Denying  []string  // the limits that are at max_buckets, and so deny new keys
 
 	Rejected    rejections.Causes
 	Expiring    []expiry.Notice

@@ -552,6 +552,7 @@ components:
         fallback_active: *boolean
         pending_segments: {type: integer, description: Segments that only the fallback store has.}
         last_snapshot: {type: [string, "null"], format: date-time}
+        writes_to: {type: string, enum: [primary, fallback, local, none], description: The role of the store that snapshots go to.}
     Cluster:
       type: object
       required: [node, region, members, ready, state]

@@ -17,7 +17,7 @@ const healthy = `self.healthy = () => {
 	const member = (node) => ({ node, region: node.slice(0, 2), state: "alive", lag_ms: 1, rtt_ms: 1, clock_skew_ms: 0, heard: true, lost_ms: 0, misses: [] });
 	const now = Date.parse("2026-12-23T03:00:00Z");
 	return { answers: true, ready: true, reason: "", members: [member("eu-1"), member("us-1"), member("ap-1")],
-		cluster: { time_ms: now, findings: [], store: { fallback_active: false, pending_segments: 0, last_snapshot: "2026-12-23T02:59:55Z" } },
+		cluster: { time_ms: now, findings: [], store: { fallback_active: false, writes_to: "primary", pending_segments: 0, last_snapshot: "2026-12-23T02:59:55Z" } },
 		stats: { failover: false, join: ["eu-1:7946", "us-1:7946"], stores: ["kv", "redis"], snapshot_every: 10 },
 		limits: [{ name: "per-user", keys: ["user"], refill_rate: 10, refill: 10, allowed: 5, refused: 0, backup: 0, chain_live: 2, chain_dry: 0 }] };
 };

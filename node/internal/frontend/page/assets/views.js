@@ -148,8 +148,9 @@ function taken(k) {
 }
 
 export function stores(root, { cluster: { store, stores: all = [], time_ms: now }, stats }) {
+  const target = all.find((s) => s.role === store.writes_to);
   const rows = all.length === 0 ? [["None", "State is kept only in the memory of this node and its peers."]] : [
-    ["Snapshots", `written to ${all[store.fallback_active ? 1 : 0].name} every ${ago(1000 * stats.snapshot_every)}`],
+    ["Snapshots", target ? `written to ${target.name} every ${ago(1000 * stats.snapshot_every)}` : "not written, because no store works"],
     ["Latest", store.last_snapshot ? `${ago(now - Date.parse(store.last_snapshot))} old` : "none yet"],
     ["Health", all.map((s) => `${s.name} ${s.healthy ? "works" : "is failing"}`).join(", ")],
   ];
