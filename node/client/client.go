@@ -203,7 +203,7 @@ func New(cfg Config) (*Client, error) {
 		Timeout:      openFor,
 		ReadyToTrip:  func(n gobreaker.Counts) bool { return n.ConsecutiveFailures >= failuresToOpen },
 		IsSuccessful: responded,
-		IsExcluded:   func(err error) bool { return errors.Is(err, errAbandoned) },
+		IsExcluded:   func(err error) bool { return errors.Is(err, errAbandoned) || lacksFiles(err) },
 	})
 	return c, nil
 }
@@ -380,8 +380,8 @@ func unexpected(base string, resp *http.Response) error {
 	return fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", base, resp.Status)
 }
 
-// send makes a call to one node. The response's body is read and closed. announced is the value of api.HeaderTimeout, or 0.
-func (c *Client) send(ctx context.Context, n *node, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
+// sendOnce makes a call to one node. The response's body is read and closed. announced is the value of api.HeaderTimeout, or 0.
+func (c *Client) sendOnce(ctx context.Context, n *node, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
 	base := n.base
 	steps := &steps{began: time.Now(), onConnect: func(elapsed time.Duration) { c.noteConnect(n, elapsed) }}
 	var extension func(time.Duration) time.Duration

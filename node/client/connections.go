@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/openclaw/edge/persist/dial"
 )
 
 // spareSockets are for checks and observations, and for connections that are being closed.
@@ -26,6 +28,7 @@ type connections struct {
 	queues *http.Client // for waits
 	long   *http.Client // for calls with a long description, if Config.Transport may use HTTP/2
 
+	dialer  dial.Dialer
 	sockets atomic.Int64 // that are open or connecting
 	adding  sync.Mutex   // so that no socket is opened while room is being made for another
 }
@@ -58,19 +61,23 @@ func httpClient(transport http.RoundTripper) *http.Client {
 // a dead one. It ignores the environment's proxy, which is for other hosts than the nodes.
 func (c *connections) newPool(cfg Config, size, budget int) *http.Transport {
 	connecting := max(cfg.Timeout, connectWithin) // net/http continues to connect after a call has given up
-	dialer := &net.Dialer{Timeout: connecting}
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+	c.dialer.Timeout = connecting
+	connect := func(ctx context.Context, network, address string) (net.Conn, error) {
 		c.addSocket(budget)
-		conn, err := dialer.DialContext(ctx, network, address)
+		conn, err := c.dialer.DialContext(ctx, network, address)
 		if err != nil {
 			c.sockets.Add(-1)
 			return nil, err
 		}
 		return &countedConn{conn, sync.OnceFunc(func() { c.sockets.Add(-1) })}, nil
 	}
+	secure := cfg.TLS.Clone()
+	if secure != nil {
+		secure.NextProtos = []string{"http/1.1"} // net/http adds h2 to a config that another transport uses
+	}
 	return &http.Transport{
 		MaxConnsPerHost: size, MaxIdleConnsPerHost: size, IdleConnTimeout: idleFor,
-		DialContext: dial, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: connecting,
+		DialContext: connect, TLSClientConfig: secure, TLSHandshakeTimeout: connecting,
 	}
 }
 

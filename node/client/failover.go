@@ -46,6 +46,7 @@ type node struct {
 	roundTrip   time.Duration // the shortest since the latest check
 	measured    bool          // roundTrip is not an assumption
 	respondedAt time.Time
+	starvedAt   time.Time // when a call first lacked a file after that
 
 	hungUntil    time.Time // until this time, such a call would only wait
 	foundHung    bool      // by the latest check; see resume
@@ -101,7 +102,7 @@ func (c *Client) end(n *node, probe bool, began time.Time, err error) (wentDown 
 		n.probing = false
 	}
 	switch {
-	case errors.Is(err, errAbandoned):
+	case errors.Is(err, errAbandoned), lacksFiles(err):
 	case errors.As(err, new(unconnectedError)) && n.respondedAt.After(began): // it serves the connections that it has
 	case responded(err):
 		// A 503 with a node's own error body also counts as a response. It may concern only one

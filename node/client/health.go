@@ -49,6 +49,9 @@ func (c *Client) startCheck(n *node) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.checking = false
+		if lacksFiles(err) {
+			return
+		}
 		if err != nil {
 			c.fail(n, fmt.Errorf("%w: %w", errUnhealthy, err), began)
 		} else if errors.Is(n.failure, errUnhealthy) {

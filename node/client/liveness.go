@@ -97,7 +97,7 @@ func (c *Client) responds(ctx context.Context, n *node) bool {
 	}
 	resp, err := c.conns.queues.Do(req)
 	if err != nil {
-		return false
+		return lacksFiles(unconnectedError{err})
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxReply) // so that the connection is reused

@@ -155,7 +155,7 @@ func (c *Client) noteWait(n *node, failure error, unsent bool) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.avoidUntil = time.Time{}
-	case errors.Is(failure, context.Canceled):
+	case errors.Is(failure, context.Canceled), lacksFiles(failure):
 	case unsent, errors.Is(failure, errSilent), errors.Is(failure, errQueueUnavailable):
 		c.avoid(n)
 	}

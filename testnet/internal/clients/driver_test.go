@@ -41,6 +41,7 @@ type driver struct {
 	replies *bufio.Reader
 	stderr  program.Output
 	child   *program.Child
+	pid     int
 	proxies []*proxy
 
 	// For the proxies of the next connect.
@@ -67,6 +68,7 @@ func startDriver(t *testing.T, command []string, nodes []*process.Node) *driver 
 	if d.child, err = program.Run(cmd); err != nil {
 		t.Fatal(err)
 	}
+	d.pid = cmd.Process.Pid
 	for _, n := range nodes {
 		d.proxies = append(d.proxies, &proxy{addr: process.FreeAddr(t), node: n.HTTP})
 	}

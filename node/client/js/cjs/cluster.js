@@ -199,7 +199,7 @@ class Cluster {
         const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport;
         const { status, headers, text } = await sender.send(call).catch((error) => {
             const unreachable = error.unsent || error.silent || !call.key;
-            if (unreachable && !call.signal?.aborted)
+            if (unreachable && !error.starved && !call.signal?.aborted)
                 node.avoid(true);
             throw error;
         });

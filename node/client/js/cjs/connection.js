@@ -23,6 +23,7 @@ const idleTime = () => (isNode ? node_perf_hooks_1.default.performance.nodeTimin
 exports.idleTime = idleTime;
 const failure = (cause, unsent) => Object.assign(new Error((0, log_js_1.reasonOf)(cause), { cause }), { unsent });
 exports.failure = failure;
+const lacksFiles = (error) => error.code === "EMFILE" || error.code === "ENFILE" || Boolean(error.errors?.some(lacksFiles));
 class Connection {
     idleSince = 0;
     #jobs = [];
@@ -45,15 +46,16 @@ class Connection {
         this.#pool = pool;
         this.#idle = idle;
         this.#responsesBefore = pool.responses;
-        const to = { host, port, autoSelectFamilyAttemptTimeout: pool.adaptive ? addressTimeout : undefined };
+        const to = { host, port, lookup: pool.lookup.resolve, autoSelectFamilyAttemptTimeout: pool.adaptive ? addressTimeout : undefined };
         this.#socket = secure ? node_tls_1.default.connect({ ...to, servername: node_net_1.default.isIP(host) ? undefined : host, ALPNProtocols: ["http/1.1"] }) : node_net_1.default.connect(to);
         this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
         this.#socket.on(secure ? "secureConnect" : "connect", () => {
             this.#connected = true;
+            pool.lookup.working = this.#socket.remoteAddress;
             this.#noteSent();
             pool.noteConnected(this);
         });
-        for (const step of ["lookup", "connect", "secureConnect"])
+        for (const step of ["lookup", "connectionAttemptTimeout", "connect", "secureConnect"])
             this.#socket.on(step, () => this.#endStep());
         this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
         this.#socket.on("end", () => this.#read("", true));
@@ -76,6 +78,10 @@ class Connection {
         const timeout = this.#pool.timeoutOf(call);
         if (call.waiting && !this.#connected)
             return Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout));
+        const { known, working } = this.#pool.lookup;
+        const triesSeveral = this.#socket.connecting && this.#pool.adaptive && known.length > 1 && !working;
+        if (triesSeveral && !call.background)
+            return Math.max(timeout, 1.25 * addressTimeout);
         return call.background && this.#socket.connecting ? Math.min(timeout, checkConnectTimeout) : timeout;
     }
     #endStep() {
@@ -177,6 +183,8 @@ class Connection {
     }
     #fail(cause, stale) {
         const jobs = this.drop();
+        if (lacksFiles(cause))
+            return this.#pool.starve(this, jobs, cause);
         const servesOthers = !this.#connected && this.#pool.responses > this.#responsesBefore;
         const nodeFailed = !stale && !servesOthers && jobs.some(({ call }) => !call.waiting && !call.background);
         if (nodeFailed)

@@ -49,8 +49,8 @@ class Liveness {
             await this.#transport.send({ method: "GET", path: "/healthz", timeout: probeTimeout });
             this.#misses = 0;
         }
-        catch {
-            if (++this.#misses >= maxMisses)
+        catch (error) {
+            if (!Object(error).starved && ++this.#misses >= maxMisses)
                 this.#outages++;
         }
     }

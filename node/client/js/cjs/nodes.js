@@ -51,6 +51,8 @@ class Node {
             this.#trialAt = began + this.#timeout + this.#skip;
         const responses = this.#responses;
         return (responded, error) => {
+            if (error?.starved)
+                return false;
             if (error?.unsent && this.#responses > responses)
                 return false;
             const wasUp = !this.failed;

@@ -4,6 +4,7 @@ exports.Pool = exports.connect = void 0;
 const blocked_js_1 = require("./blocked.js");
 const connection_js_1 = require("./connection.js");
 const distance_js_1 = require("./distance.js");
+const lookup_js_1 = require("./lookup.js");
 const window_js_1 = require("./window.js");
 const maxIdleWaits = 16;
 const maxConnecting = 96;
@@ -12,6 +13,8 @@ const nearby = 50;
 const leastIdle = 25;
 const strictFor = 60_000;
 const overdueAfter = 3_000;
+const filePatience = 1_000;
+const filePause = 20;
 const strictTimeout = 3_000;
 const recent = 1_000;
 const groups = new WeakMap();
@@ -20,6 +23,7 @@ exports.connect = connect;
 class Pool {
     background = true;
     responses = 0;
+    lookup = new lookup_js_1.Lookup();
     idle = [];
     idleWaits = [];
     #queue = [];
@@ -30,6 +34,8 @@ class Pool {
     #blocked = new blocked_js_1.Blocked();
     #distance;
     #confirmed = false;
+    #starvedAt;
+    #filePause;
     #group;
     #prefix;
     #head;
@@ -92,6 +98,8 @@ class Pool {
         const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
         if (ofItsKind >= (0, window_js_1.windowFor)(this.#roundTripOf(call)))
             return false;
+        if (this.idle.length === 0 && this.#filePause)
+            return false;
         if (this.idle.length === 0 && this.#connecting.size >= maxConnecting && this.#mayPipeline(call))
             return false;
         let busy = 0;
@@ -108,7 +116,9 @@ class Pool {
         const reuse = last && !stale && ((0, connection_js_1.repeatable)(call) || Date.now() - last.idleSince <= recent);
         if (reuse)
             idle.pop();
-        else
+        else if (this.#filePause)
+            last?.drop();
+        if (!reuse)
             this.#makeRoom();
         const connection = reuse ? last : new connection_js_1.Connection(this, idle);
         if (!isWait(call))
@@ -150,6 +160,25 @@ class Pool {
         job.stale = true;
         this.#blocked.add(job, () => Infinity);
     }
+    starve(connection, jobs, cause) {
+        this.#starvedAt ??= performance.now();
+        const isHopeless = performance.now() - this.#starvedAt > Math.max(filePatience, this.timeout);
+        const giveUp = (job) => job.reject(Object.assign((0, connection_js_1.failure)(cause, true), { starved: true }));
+        for (const job of jobs) {
+            if (isHopeless || job.call.waiting || job.call.background)
+                giveUp(job);
+            else
+                this.#blocked.add({ ...job, stale: false }, () => Infinity);
+        }
+        if (isHopeless)
+            while (this.#blocked.size > 0)
+                this.#blocked.next().forEach(giveUp);
+        this.#filePause ??= setTimeout(() => {
+            this.#filePause = undefined;
+            this.#unblock();
+        }, filePause);
+        this.release(connection);
+    }
     failBlocked(cause) {
         while (this.#blocked.size > 0) {
             for (const { reject } of this.#blocked.next())
@@ -158,6 +187,7 @@ class Pool {
     }
     noteResponse(call, status, elapsed, idleAtSend) {
         this.responses++;
+        this.#starvedAt = undefined;
         if (isWait(call))
             return;
         if (elapsed < this.#distance.roundTrip / 2)

@@ -30,7 +30,7 @@ function compile(...options) {
 const commonJS = '{ "type": "commonjs" }\n';
 
 function declarations() {
-  const internal = ["address", "backlog", "blocked", "connection", "distance", "fallback", "fifo", "gate", "heap", "idempotency", "incoming", "lease", "liveness", "log", "nodes", "options", "platform", "pool", "protocol", "queue", "readahead", "release", "response", "scheduler", "sleep", "stack", "stream", "trust", "unlisted", "waiting", "window"];
+  const internal = ["address", "backlog", "blocked", "connection", "distance", "fallback", "fifo", "gate", "heap", "idempotency", "incoming", "lease", "liveness", "log", "lookup", "nodes", "options", "platform", "pool", "protocol", "queue", "readahead", "release", "response", "scheduler", "sleep", "stack", "stream", "trust", "unlisted", "waiting", "window"];
   return compile()
     .filter(([name]) => !internal.includes(path.basename(name, ".d.ts")))
     .map(([name, text]) => [`types/${name}`, text.replace(/^ +#private;\n/gm, "")]); // an error with TypeScript 5's default target

@@ -231,7 +231,7 @@ export class Cluster {
     const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : node.transport; // a pause has no key, and is not held
     const { status, headers, text } = await sender.send(call).catch((error) => {
       const unreachable = error.unsent || error.silent || !call.key; // a wait may have been cut off by a proxy
-      if (unreachable && !call.signal?.aborted) node.avoid(true);
+      if (unreachable && !error.starved && !call.signal?.aborted) node.avoid(true);
       throw error;
     });
     const body = parseObject(text);

@@ -41,6 +41,9 @@ export const idleTime = () => (isNode ? perfHooks.performance.nodeTiming.idleTim
 /** Returns the error of a job. @param {Error} cause @param {boolean} unsent */
 export const failure = (cause, unsent) => Object.assign(new Error(reasonOf(cause), { cause }), { unsent });
 
+/** Reports whether the process or the machine has too many open files. @param {any} error @returns {boolean} */
+const lacksFiles = (error) => error.code === "EMFILE" || error.code === "ENFILE" || Boolean(error.errors?.some(lacksFiles));
+
 export class Connection {
   idleSince = 0;
   /** @type {Job[]} Sent and not answered, oldest first. */
@@ -67,15 +70,16 @@ export class Connection {
     this.#pool = pool;
     this.#idle = idle;
     this.#responsesBefore = pool.responses;
-    const to = { host, port, autoSelectFamilyAttemptTimeout: pool.adaptive ? addressTimeout : undefined };
+    const to = { host, port, lookup: pool.lookup.resolve, autoSelectFamilyAttemptTimeout: pool.adaptive ? addressTimeout : undefined };
     this.#socket = secure ? tls.connect({ ...to, servername: net.isIP(host) ? undefined : host, ALPNProtocols: ["http/1.1"] }) : net.connect(to);
     this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
     this.#socket.on(secure ? "secureConnect" : "connect", () => {
       this.#connected = true;
+      pool.lookup.working = this.#socket.remoteAddress;
       this.#noteSent();
       pool.noteConnected(this);
     });
-    for (const step of ["lookup", "connect", "secureConnect"]) this.#socket.on(step, () => this.#endStep());
+    for (const step of ["lookup", "connectionAttemptTimeout", "connect", "secureConnect"]) this.#socket.on(step, () => this.#endStep());
     this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
     this.#socket.on("end", () => this.#read("", true));
     this.#socket.on("error", (error) => this.#fail(error, this.#used));
@@ -100,6 +104,9 @@ export class Connection {
   #timeoutOf(call) {
     const timeout = this.#pool.timeoutOf(call);
     if (call.waiting && !this.#connected) return Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout));
+    const { known, working } = this.#pool.lookup;
+    const triesSeveral = this.#socket.connecting && this.#pool.adaptive && known.length > 1 && !working;
+    if (triesSeveral && !call.background) return Math.max(timeout, 1.25 * addressTimeout); // a firewall may drop the first address
     return call.background && this.#socket.connecting ? Math.min(timeout, checkConnectTimeout) : timeout;
   }
 
@@ -200,6 +207,7 @@ export class Connection {
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */
   #fail(cause, stale) {
     const jobs = this.drop();
+    if (lacksFiles(cause)) return this.#pool.starve(this, jobs, cause);
     const servesOthers = !this.#connected && this.#pool.responses > this.#responsesBefore;
     const nodeFailed = !stale && !servesOthers && jobs.some(({ call }) => !call.waiting && !call.background);
     if (nodeFailed) this.#pool.failBlocked(cause);

@@ -48,8 +48,8 @@ export class Liveness {
     try {
       await this.#transport.send({ method: "GET", path: "/healthz", timeout: probeTimeout });
       this.#misses = 0;
-    } catch {
-      if (++this.#misses >= maxMisses) this.#outages++;
+    } catch (error) {
+      if (!Object(error).starved && ++this.#misses >= maxMisses) this.#outages++;
     }
   }
 }

@@ -56,7 +56,7 @@ export class Node {
 
   /**
    * Starts an attempt. Other calls skip a failed node meanwhile.
-   * @returns {(responded: boolean, error?: Error & {unsent?: boolean}) => boolean}  Records the outcome, and reports whether the node has just gone down.
+   * @returns {(responded: boolean, error?: Error & {unsent?: boolean, starved?: boolean}) => boolean}  Records the outcome, and reports whether the node has just gone down.
    */
   begin() {
     const began = Date.now();
@@ -64,6 +64,7 @@ export class Node {
     if (trial) this.#trialAt = began + this.#timeout + this.#skip;
     const responses = this.#responses;
     return (responded, error) => {
+      if (error?.starved) return false;
       if (error?.unsent && this.#responses > responses) return false; // it serves the connections that it has
       const wasUp = !this.failed;
       if (wasUp) this.#skip = skipFor;

@@ -6,6 +6,7 @@
 import { Blocked, maxPipeline } from "./blocked.js";
 import { Connection, failure, idleTime, repeatable } from "./connection.js";
 import { Distance, farthest } from "./distance.js";
+import { Lookup } from "./lookup.js";
 import { maxSockets, windowFor } from "./window.js";
 
 const maxIdleWaits = 16; // connections for waits, which a client may have to every node
@@ -15,6 +16,8 @@ const nearby = 50; // ms; no call to a node within this round trip is displaced
 const leastIdle = 25; // ms of a round trip in which the process must have had nothing to do
 const strictFor = 60_000; // ms; then the time that strict limits take is measured again
 const overdueAfter = 3_000; // ms in the queue, unless the timeout is longer
+const filePatience = 1_000; // ms without a response, unless the timeout is longer, after which calls stop waiting for a file
+const filePause = 20; // ms in which no connection is opened after that has failed for lack of files
 
 // A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
 // A call whose timeout allows for that is not pipelined.
@@ -38,6 +41,7 @@ export const connect = (url, options) => new Pool(url, options);
 export class Pool {
   background = true;
   responses = 0;
+  lookup = new Lookup();
   /** @type {Connection[]} The most recently used one is last. */
   idle = [];
   /** @type {Connection[]} The same for waits, so that they never take away the connections of other calls. */
@@ -54,6 +58,10 @@ export class Pool {
   #blocked = new Blocked(); // their timeout starts when they are sent
   #distance;
   #confirmed = false; // the round trip is due to distance, and not to this process
+  /** @type {number | undefined} When a call first lacked a file after the latest response. */
+  #starvedAt;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #filePause;
   #group;
   #prefix;
   #head;
@@ -131,6 +139,7 @@ export class Pool {
   #hasRoom(call) {
     const ofItsKind = call.strict ? this.#busyStrict.size : this.#busy.size - this.#busyStrict.size;
     if (ofItsKind >= windowFor(this.#roundTripOf(call))) return false;
+    if (this.idle.length === 0 && this.#filePause) return false;
     if (this.idle.length === 0 && this.#connecting.size >= maxConnecting && this.#mayPipeline(call)) return false;
     let busy = 0;
     for (const pool of this.#group) busy += pool.#busy.size;
@@ -145,7 +154,8 @@ export class Pool {
     const last = idle.at(-1);
     const reuse = last && !stale && (repeatable(call) || Date.now() - last.idleSince <= recent);
     if (reuse) idle.pop();
-    else this.#makeRoom();
+    else if (this.#filePause) last?.drop(); // frees a file
+    if (!reuse) this.#makeRoom();
     const connection = reuse ? last : new Connection(this, idle);
     if (!isWait(call)) this.#busy.add(connection);
     if (!isWait(call) && !reuse) this.#connecting.add(connection);
@@ -189,6 +199,26 @@ export class Pool {
     this.#blocked.add(job, () => Infinity);
   }
 
+  /**
+   * Handles a connection that could not be opened for lack of files, which says nothing about the node. Its calls wait for a pooled one.
+   * @param {Connection} connection @param {Job[]} jobs @param {Error} cause
+   */
+  starve(connection, jobs, cause) {
+    this.#starvedAt ??= performance.now();
+    const isHopeless = performance.now() - this.#starvedAt > Math.max(filePatience, this.timeout);
+    const giveUp = (/** @type {Job} */ job) => job.reject(Object.assign(failure(cause, true), { starved: true }));
+    for (const job of jobs) {
+      if (isHopeless || job.call.waiting || job.call.background) giveUp(job);
+      else this.#blocked.add({ ...job, stale: false }, () => Infinity);
+    }
+    if (isHopeless) while (this.#blocked.size > 0) this.#blocked.next().forEach(giveUp);
+    this.#filePause ??= setTimeout(() => {
+      this.#filePause = undefined;
+      this.#unblock();
+    }, filePause);
+    this.release(connection);
+  }
+
   /** Lets the blocked calls go on to the next node, or each would wait for a timeout of its own. @param {Error} cause */
   failBlocked(cause) {
     while (this.#blocked.size > 0) {
@@ -203,6 +233,7 @@ export class Pool {
    */
   noteResponse(call, status, elapsed, idleAtSend) {
     this.responses++;
+    this.#starvedAt = undefined;
     if (isWait(call)) return;
     if (elapsed < this.#distance.roundTrip / 2) this.#confirmed = false;
     this.#distance.note(elapsed, call.background);

@@ -36,7 +36,7 @@ import { isRateLimitHeader } from "./protocol.js";
  *
  * @typedef {object} Transport
  * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made, and
- *   also `displaced: true` if the process is above its ceiling.
+ *   also `displaced: true` if the process is above its ceiling, or `starved: true` if it has no free file.
  * @property {number} [window]  How many connections may be busy, if it bounds them.
  * @property {boolean} [background]  It can send calls between requests.
  * @property {() => void} close

@@ -229,3 +229,24 @@ def test_a_timeout_frees_the_socket_of_a_hung_tls_connection(tmp_path: Path) -> 
 
     with socket.create_server(("127.0.0.1", 0)) as listener, ExitStack() as stack, suppress(ConnectionResetError):
         asyncio.run(call(listener, stack))
+
+
+@pytest.mark.parametrize("blocking", [True, False])
+def test_a_context_that_offers_http2_is_named_as_the_cause(tmp_path: Path, blocking: bool) -> None:
+    pem = tmp_path / "node.pem"
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([*request.split(), "-keyout", pem, "-out", pem], check=True, capture_output=True)
+    theirs, ours = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.create_default_context(cafile=pem)
+    theirs.load_cert_chain(pem)
+    for context in theirs, ours:
+        context.set_alpn_protocols(["h2", "http/1.1"])
+
+    async def call(send: Send) -> Response | Failure:
+        async with AsyncClient(send.origin, on_failure="open", tls=ours) as client:
+            return await client._send(send)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as server:
+        server.submit(lambda: theirs.wrap_socket(listener.accept()[0], server_side=True).recv(1))
+        send = Send(f"https://127.0.0.1:{listener.getsockname()[1]}", "GET", "/healthz", {}, PATIENCE, False)
+        outcome = _sync.Pool(send.origin, ours).send(send) if blocking else asyncio.run(call(send))
+    assert isinstance(outcome, Failure) and "offers HTTP/2" in outcome.cause

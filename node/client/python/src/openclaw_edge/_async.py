@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 import ssl
 import time
 import weakref
@@ -18,7 +19,7 @@ from yarl import URL
 
 from . import _calls, _queue, _ratings
 from ._decision import AsyncDecision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, log
+from ._failover import HTTP2, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, lacks_files, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
@@ -27,12 +28,14 @@ from ._nodes import stop_monitoring
 from ._ratings import Name, Ranking, Rating, VoteResult
 from ._request import Request
 from ._scheduler import DEFAULT_MAX_WAITS
+from ._socket import Lookup
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import LazyPools, cork, run_unpooled
 from ._types import Amounts, Fallback, Key, Queue, Result, Usage
 from ._wakeup import Hold
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
+SLOW_LOOKUP = 0.05  # seconds; then the previous addresses are used
 NO_TIMEOUT = aiohttp.ClientTimeout()  # the timeouts of aiohttp 3.8 swallow a cancellation that is due at the same time
 
 
@@ -97,6 +100,23 @@ def _abort(reference: Callable[[], Any]) -> None:
         type(protocol).close(protocol)
 
 
+class SharedResolver:
+    """A resolver for aiohttp. It shares the lookups of the blocking client, whose checks of readiness find the address that works."""
+
+    async def resolve(self, host: str, port: int = 0, family: int = socket.AF_UNSPEC) -> list[Any]:
+        lookup = Lookup(host, port)
+        ended = asyncio.wrap_future(lookup.ended)
+        await asyncio.wait([ended], timeout=SLOW_LOOKUP if lookup.has_previous else None)
+        flags = socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
+        return [
+            {"hostname": host, "host": address[0], "port": port, "family": kind, "proto": protocol, "flags": flags}
+            for kind, _, protocol, _, address in lookup.addresses()
+        ]
+
+    async def close(self) -> None:
+        pass
+
+
 class SteppingConnector(aiohttp.TCPConnector):
     """Reports the end of the TCP handshake, for which aiohttp has no trace. asyncio creates the protocol then, before the TLS handshake."""
 
@@ -140,6 +160,9 @@ class CorkedRequest(aiohttp.ClientRequest):
     """Sends the head and the body together, which older versions of aiohttp do not."""
 
     async def send(self, conn: "aiohttp.connector.Connection") -> aiohttp.ClientResponse:
+        secure = conn.transport.get_extra_info("ssl_object") if conn.transport else None
+        if secure and secure.selected_alpn_protocol() == "h2":
+            raise OSError(HTTP2)
         sock = conn.transport.get_extra_info("socket") if self.body and conn.transport else None
         if sock is None:
             return await super().send(conn)
@@ -167,7 +190,7 @@ class LoopPool:
             if tls:
                 options["ssl"] = tls
             # With a limit, waiting for a free connection would count as a timeout of the node.
-            connector = SteppingConnector(limit=0, **options)
+            connector = SteppingConnector(limit=0, resolver=SharedResolver(), use_dns_cache=False, **options)
             self._connectors.append(connector)
             jar = aiohttp.DummyCookieJar()
             return aiohttp.ClientSession(connector=connector, cookie_jar=jar, trace_configs=[trace], request_class=CorkedRequest)
@@ -230,7 +253,7 @@ class LoopPool:
             return Failure("timed out", progress.connected)
         except (OSError, aiohttp.ClientError) as error:
             stale = progress.reused and isinstance(error, ConnectionError | aiohttp.ClientConnectionError)
-            return Failure(send.cause_of(error), progress.connected, stale)
+            return Failure(send.cause_of(error), progress.connected, stale, lacks_files(error))
         finally:
             self._sending -= 1
             with suppress(ValueError):  # the garbage collector closes an abandoned call in another context

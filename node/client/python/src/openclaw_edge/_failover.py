@@ -1,9 +1,11 @@
 """Chooses the node for a call, and decides when the call may be repeated."""
 
+import errno
 import json
 import logging
 import math
 import os
+import random
 import re
 import secrets
 import time
@@ -37,6 +39,8 @@ DEFAULT_TIMEOUT: float = Default(0.25)
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
+FILE_PATIENCE = 1.0  # seconds without a response, unless the timeout is longer, after which calls stop waiting for a file
+FILE_PAUSE = 0.02
 MAX_BODY = 2 << 20  # enough for the longest page of a ranking
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
 LOG_SECONDS = 10.0  # between two errors of one kind
@@ -207,8 +211,14 @@ class Failure:
     cause: str
     sent: bool  # the node may have acted on the request
     stale: bool = False  # a pooled connection turned out to be closed
+    starved: bool = False  # the process could open no file, which says nothing about the node
 
 
+def lacks_files(error: Exception) -> bool:
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
+
+
+HTTP2 = "the SSL context offers HTTP/2, which this client does not speak; give it a context of its own"
 SILENT = Failure("the node has stopped responding", sent=True)
 
 T = TypeVar("T")
@@ -398,7 +408,8 @@ class Cluster:
         if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
             outcome = yield replace(send, fresh=True)
         if isinstance(outcome, Failure):
-            if not outcome.sent or outcome is SILENT or not call.takes:  # a wait may have been cut off by a proxy
+            unreachable = not outcome.sent or outcome is SILENT or not call.takes  # a wait may have been cut off by a proxy
+            if unreachable and not outcome.starved:
                 node.avoid(True)
             return outcome
         self._note(node, call, outcome)
@@ -415,6 +426,12 @@ class Cluster:
         return Failure(f"status {status}: {outcome.detail or 'unexpected response'}", sent=not outcome.declined)
 
     def _exchange(self, node: Node, call: Call, asked: float | None) -> Steps[Response | Failure]:
+        """Waits for a pooled connection while the process can open none."""
+        while (outcome := (yield from self._exchange_once(node, call, asked))) is None:
+            pass
+        return outcome
+
+    def _exchange_once(self, node: Node, call: Call, asked: float | None) -> Steps[Response | Failure | None]:
         """`asked` is the timeout that a node has asked for. It reveals a strict limit, so a take always announces a short one first."""
         if asked and call.takes:
             call.strict, call.key = True, call.key or generate_key()
@@ -432,6 +449,9 @@ class Cluster:
             outcome = yield replace(send, fresh=True)
         else:
             call.in_doubt = before
+        if isinstance(outcome, Failure) and outcome.starved and node.may_free_connection(max(timeout, FILE_PATIENCE)):
+            yield random.uniform(0, FILE_PAUSE)
+            return None
         if asked and isinstance(outcome, Response) and outcome.status == 200:  # a denial may not have waited for other nodes
             self._strict_seconds[call.subject] = min(outcome.elapsed, self._strict_seconds.get(call.subject, math.inf))
         return outcome
@@ -453,7 +473,7 @@ class Cluster:
         outcome = yield from self._exchange_in_time(node, call)
         if isinstance(outcome, Failure):
             serves_others = not outcome.sent and node.responded_at > began  # only new connections are slow
-            if not (outcome.stale or serves_others):
+            if not (outcome.stale or outcome.starved or serves_others):
                 node.failed(outcome.cause, began)
             return outcome
         if not node.measured:  # not in `send_held`, whose response may take minutes
@@ -505,7 +525,7 @@ def _responds(run_blocking: Callable[[Steps[None]], None], node: Node, timeout: 
         outcome = yield Send(node.origin, "GET", f"{node.prefix}/healthz", {}, timeout, fresh=True)
 
     run_blocking(probe())
-    return isinstance(outcome, Response)
+    return isinstance(outcome, Response) or (isinstance(outcome, Failure) and outcome.starved)
 
 
 def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Mapping[str, str], stepwise: bool, node: Node) -> Readiness:
@@ -513,7 +533,7 @@ def _readiness(send_blocking: Callable[[Send], Response | Failure], headers: Map
     outcome = send_blocking(Send(node.origin, "GET", f"{node.prefix}/readyz", headers, timeout, fresh=False, stepwise=stepwise))
     if isinstance(outcome, Failure):
         node.cause = outcome.cause  # a call may have timed out before it got as far, such as to the certificate
-        return "failed"
+        return "unknown" if outcome.starved else "failed"
     node.set_round_trip(outcome.elapsed)
     if outcome.body.get("status") == "ready":
         return "ready"

@@ -66,6 +66,7 @@ class Node:
         self.round_trip = FARTHEST  # the shortest since the latest check
         self.measured = False  # until then, the round trip is an assumption
         self.responded_at = -math.inf
+        self._starved_at = -math.inf  # when a call first lacked a file after that
         self._found_hung = False  # by the latest check, and no call has relied on that after an idle time
         self._stop: SimpleQueue[None] = SimpleQueue()  # wakes the monitor; unlike an Event, it is safe in a finalizer
         self.trial = Claim()  # of the call that tries the node although it is down
@@ -118,6 +119,12 @@ class Node:
         """Notes that a further node has failed. In a rolling restart, those that failed before are back by then."""
         if self.retry_at < moment + RETRY_SECONDS:
             self.retry_at = time.monotonic()
+
+    def may_free_connection(self, patience: float) -> bool:
+        """Reports whether a call that lacks a file should keep waiting for this node."""
+        if self._starved_at <= self.responded_at:
+            self._starved_at = time.monotonic()
+        return time.monotonic() - self._starved_at < patience
 
     def responded(self) -> None:
         self.responded_at = time.monotonic()

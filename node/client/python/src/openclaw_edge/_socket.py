@@ -1,5 +1,6 @@
 """Timeouts that the socket module lacks: its own does not cover name resolution, and starts again with every read."""
 
+import errno
 import http.client
 import io
 import ipaddress
@@ -18,39 +19,50 @@ _Addresses = list[tuple[Any, ...]]
 # server that never pauses.
 _MAX_LATE_READS = 64
 
-_lookups: dict[tuple[int, str, int], Future[_Addresses]] = {}  # the latest one by process, host and port, as a fork keeps no thread
+_lookups: dict[tuple[int, str, int], Future[OSError | None]] = {}  # the latest one by process, host and port, as a fork keeps no thread
 _known: dict[tuple[str, int], _Addresses] = {}  # the latest successful result by host and port
+_working: dict[tuple[str, int], tuple[Any, ...]] = {}  # the socket address that last accepted a connection
 
 
-def _look_up(host: str, port: int, lookup: Future[_Addresses]) -> None:
-    try:
-        found = _known[host, port] = list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-        lookup.set_result(found)
-    except Exception as error:
-        lookup.set_exception(error)
+class Lookup:
+    """Resolves a name in a thread that concurrent callers share, because getaddrinfo cannot be interrupted."""
+
+    def __init__(self, host: str, port: int) -> None:
+        self._name = host, port
+        self.has_previous = self._name in _known
+        running = _lookups.get((os.getpid(), host, port))
+        self.ended: Future[OSError | None] = running if running and not running.done() else Future()
+        if self.ended is not running:
+            _lookups[os.getpid(), host, port] = self.ended
+            self.ended.set_running_or_notify_cancel()  # so that no caller can cancel it
+            try:
+                threading.Thread(target=self._run, name="openclaw-edge-resolve", daemon=True).start()
+            except RuntimeError:  # Python 3.12 starts no threads during its exit, when open reservations are settled
+                self._run()
+
+    def _run(self) -> None:
+        try:
+            _known[self._name] = list(socket.getaddrinfo(*self._name, type=socket.SOCK_STREAM))
+            self.ended.set_result(None)
+        except Exception as error:
+            self.ended.set_result(error if isinstance(error, OSError) else OSError(str(error)))
+
+    def addresses(self) -> _Addresses:
+        """Returns the previous result if the name server is slow or down. The address that last worked comes first."""
+        error = self.ended.result() if self.ended.done() else TimeoutError(f"timed out resolving {self._name[0]}")
+        is_passing = error and (isinstance(error, TimeoutError) or error.errno in (socket.EAI_AGAIN, errno.EMFILE, errno.ENFILE))
+        if error and not (is_passing and self._name in _known):
+            raise error
+        return sorted(_known[self._name], key=lambda found: bool(found[4] != _working.get(self._name)))
 
 
 def _resolve(host: str, port: int, timeout: float) -> _Addresses:
-    """Resolves a name in a thread that concurrent callers share, because getaddrinfo cannot be interrupted.
-
-    If the lookup is slow, it returns the previous result, so that a slow name server does not make a healthy node unreachable.
-    """
     with suppress(ValueError):
         ipaddress.ip_address(host)
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))  # an IP address needs no name server
-    key = os.getpid(), host, port
-    lookup = _lookups.get(key)
-    if lookup is None or lookup.done():
-        lookup = _lookups[key] = Future()
-        try:
-            threading.Thread(target=_look_up, args=(host, port, lookup), name="openclaw-edge-resolve", daemon=True).start()
-        except RuntimeError:  # Python 3.12 starts no threads during its exit, when open reservations are settled
-            _look_up(host, port, lookup)
-    if wait([lookup], timeout / 2 if (host, port) in _known else timeout).done:
-        return lookup.result()
-    if (host, port) not in _known:
-        raise TimeoutError(f"timed out resolving {host}")
-    return _known[host, port]
+    lookup = Lookup(host, port)
+    wait([lookup.ended], timeout / 2 if lookup.has_previous else timeout)
+    return lookup.addresses()
 
 
 def connect(host: str, port: int, timeout: float) -> socket.socket:
@@ -63,6 +75,7 @@ def connect(host: str, port: int, timeout: float) -> socket.socket:
             sock.settimeout(timeout)
             sock.connect(address)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+            _working[host, port] = address
             return sock
         except OSError as error:
             failure = error

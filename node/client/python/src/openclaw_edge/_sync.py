@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 
 from . import _calls, _queue, _ratings
 from ._decision import Decision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, log
+from ._failover import HTTP2, MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Default, Failure, Response, Send, Steps, T, lacks_files, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
@@ -131,7 +131,7 @@ class Pool:
             if cancel and cancel.is_set():
                 raise CancelledError from None
             stale = pooled is not None and isinstance(error, ConnectionError | ssl.SSLEOFError)
-            return Failure(send.cause_of(error), sent, stale)
+            return Failure(send.cause_of(error), sent, stale, lacks_files(error))
         finally:
             if keep:
                 self._idle.append((connection, os.getpid(), time.monotonic() + MAX_IDLE_SECONDS))
@@ -150,6 +150,8 @@ class Pool:
         connection.sock = connect(connection.host, connection.port, timeout)
         if self.tls:
             connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=connection.host)
+            if connection.sock.selected_alpn_protocol() == "h2":
+                raise OSError(HTTP2)
 
     def _take_idle(self) -> http.client.HTTPConnection | None:
         while True:
