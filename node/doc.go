@@ -13,6 +13,10 @@
 //   - [Node.Charge], [Node.Credit], [Node.Look] and [Node.Reset] correct and read a key's usage.
 //   - [Node.Rate] and [Node.Ranking] are the Rating API.
 //   - [Node.Ready], [Node.Metrics] and [Node.Cluster] show the state of the node.
+//   - [Node.Snapshot] and [Node.Forget] do what the commands of those names do.
+//
+// [Node.HasLimit], [Node.SetAPIOpen], [WithCountedPath] and [MemoryLimits] are for servers that embed
+// a node, such as the Caddy module.
 //
 // All calls accept the same keys. For a limit with a composite key, name the values in
 // [Request.Keys], or join them with |, after writing % as %25 and | as %7C. A key that has another

@@ -17,6 +17,9 @@ type Limit = limiter.Limit
 //	Level                      the tokens that are left; Level.Whole() rounds them down
 //	RetryAfter  time.Duration  until the cost fits; 0 if allowed, api.Never if it never does
 //	LockedFor   time.Duration  the rest of a lockout
+//	ResetAfter  time.Duration  until the cost fits again; 0 if it fits now
+//	Blocked     bool           denied because the customer is blocked
+//	TooLarge    bool           denied because the cost exceeds the capacity
 //	Backup      bool           the backup bucket has served the take
 //	Undecided   bool           denied because a strict limit has no leader, or there is no room for the key
 type Decision = limiter.Decision
