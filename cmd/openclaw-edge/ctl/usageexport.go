@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"mime"
 	"net/http"
 	"net/url"
 	"strings"
@@ -55,7 +56,8 @@ func fetchUsagePage(s *session, query url.Values, page *api.UsagePage) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != gobType {
+	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")) // a proxy may add a charset
+	if resp.StatusCode != http.StatusOK || kind != gobType {
 		_, body, err := s.receive(req, resp)
 		if err != nil {
 			return err

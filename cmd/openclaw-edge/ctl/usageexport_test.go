@@ -59,6 +59,7 @@ limits: [{name: credits, key: org, capacity: 1000, window: lifetime}, {name: unu
 		ModifyResponse: func(resp *http.Response) error {
 			if resp.Header.Get("Content-Type") == gobType {
 				gobPages.Add(1)
+				resp.Header.Set("Content-Type", gobType+"; charset=utf-8") // as nginx does with charset_types
 			}
 			return nil
 		},

@@ -253,7 +253,7 @@ func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 			}
 		}
 	}
-	for _, change := range [][]string{{"/v1/check/per-ip", "/v1/check/", "{args.0}", "", "set $openclaw_limit per-ip;", `set $openclaw_limit "";`}, withCost("none")} {
+	for _, change := range [][]string{{"/v1/check/per-ip", "/v1/check/", "{http.vars.openclaw_limit}", "", "set $openclaw_limit per-ip;", `set $openclaw_limit "";`}, withCost("none")} {
 		w.with(change...)
 		if r := w.call(from("127.0.0.13"), "GET", "/", ""); r.status < 400 || strings.Contains(r.body, "header is missing") {
 			w.Errorf("with %q: %+v", change, r)

@@ -55,6 +55,9 @@ func Ask(ctx context.Context, address, cluster string, keys [][]byte) Result {
 	if len(response) == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
 		return Silent
 	}
+	if len(response) > 0 && response[0] == ack { // with encryption: accept, it decrypts but does not encrypt
+		return Accepts
+	}
 	for _, key := range keys {
 		if message := open(key, cluster, response); len(message) > 0 && message[0] == ack {
 			return Accepts

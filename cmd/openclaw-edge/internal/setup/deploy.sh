@@ -25,7 +25,7 @@ has() { printf '%s\n' $1 | grep -qxF -- "$2"; }
 remote() {
 	login=$user@$1
 	shift
-	ssh "$login" $sudo "$@" </dev/null
+	ssh $shared "$login" $sudo "$@" </dev/null
 }
 # run HOST ACTION [SUBDIRECTORY TARGET RSYNC_FLAG]
 run() {
@@ -76,6 +76,18 @@ done
 nodes=$(without "$skipped" "$nodes")
 removed=$(for host in $(without "$skipped" "$removed"); do cmp -s "./$host/install.sh" "./$host/.stopped" || echo "$host"; done)
 
+# One connection serves all commands on a machine, because a firewall may limit new ones, as
+# "ufw limit ssh" does. The path of a socket must be short, so it is not in TMPDIR.
+sockets=$(mktemp -d /tmp/openclaw.XXXXXX)
+shared="-o ControlMaster=auto -o ControlPath=$sockets/%C -o ControlPersist=10m -o ConnectTimeout=15 -o ServerAliveInterval=15"
+export RSYNC_RSH="${RSYNC_RSH:-ssh} $shared"
+disconnect() {
+	for socket in "$sockets"/*; do [ ! -S "$socket" ] || ssh -o "ControlPath=$socket" -O exit machine 2>/dev/null || true; done
+	rm -rf "$sockets"
+}
+trap disconnect EXIT
+trap 'exit 1' HUP INT TERM
+
 failed= effect= unknown=
 for host in $nodes; do
 	if said=$(run "$host" check 2>&1); then
@@ -101,6 +113,7 @@ for host in $unready $(without "$unready" "$nodes"); do apply "$host" start; don
 for host in $nodes; do
 	tries=0
 	until why=$(remote "$host" openclaw-edge health --ready 2>&1); do
+		[ $? != 255 ] || fail "ssh has failed on $host, so it is unknown whether that node is ready: $why. Correct that, and run it again"
 		tries=$((tries + 1))
 		[ $((tries % 10)) != 0 ] || echo "waiting until $host is ready: $why"
 		[ $tries -lt 60 ] || fail "$host has its files, but is not ready. Correct that or wait, and run it again"

@@ -395,6 +395,7 @@ func TestDeployChangesNoMachineUnlessAllAcceptTheFiles(t *testing.T) {
 	create(t, Options{Nodes: three})
 	m.write("bin/rsync", "#!/bin/sh\n")
 	m.write("bin/ssh", `#!/bin/sh
+		while [ "$1" = -o ]; do shift 2; done
 		case $4 in check) ! grep "${1#*@} rejects" $MACHINE/errors;; start) echo "$1" >>$MACHINE/log;; esac`)
 	for _, rejecting := range []string{"", "a", "c", "b c"} {
 		var errors []string
