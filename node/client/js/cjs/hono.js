@@ -1,7 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.rateLimit = rateLimit;
-const route_1 = require("hono/route");
 const address_js_1 = require("./address.js");
 const describe_js_1 = require("./describe.js");
 const guard_js_1 = require("./guard.js");
@@ -30,7 +29,7 @@ function rateLimit(options) {
         if (options.peer && address)
             incoming.isReplaced = () => (0, address_js_1.namesVisitor)(address, (0, incoming_js_1.onWorkers)() ? undefined : peerOf(c));
         incoming.target = raw?.url ?? target;
-        incoming.appPaths = () => [target, (0, describe_js_1.below)(target, (0, route_1.baseRoutePath)(c).replace(/\/\*$/, ""))];
+        incoming.appPaths = () => [target, (0, describe_js_1.below)(target, basePathOf(c.req).replace(/\/\*$/, ""))];
         if (trusts)
             incoming.trustsPeer = () => trusts(incoming.peer);
         if (trusts)
@@ -79,4 +78,8 @@ function peerOf({ env, req }) {
         return req.header("cf-connecting-ip");
     const bun = env?.server ?? env;
     return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;
+}
+function basePathOf(req) {
+    const [matchResult] = Object.getOwnPropertySymbols(Object.getPrototypeOf(req));
+    return req[matchResult]?.[0][req.routeIndex]?.[0][1].basePath ?? "";
 }

@@ -1,4 +1,3 @@
-import { baseRoutePath } from "hono/route";
 import { clientBehind, loopback, namesVisitor, networkTest } from "./address.js";
 import { below } from "./describe.js";
 import { denialHeaders, guard } from "./guard.js";
@@ -40,7 +39,7 @@ export function rateLimit(options) {
     incoming.unix = unix;
     if (options.peer && address) incoming.isReplaced = () => namesVisitor(address, onWorkers() ? undefined : peerOf(c));
     incoming.target = raw?.url ?? target;
-    incoming.appPaths = () => [target, below(target, baseRoutePath(c).replace(/\/\*$/, ""))];
+    incoming.appPaths = () => [target, below(target, basePathOf(c.req).replace(/\/\*$/, ""))];
     if (trusts) incoming.trustsPeer = () => trusts(incoming.peer);
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
@@ -83,4 +82,14 @@ function peerOf({ env, req }) {
   if (onWorkers()) return req.header("cf-connecting-ip");
   const bun = env?.server ?? env;
   return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;
+}
+
+/**
+ * Returns the path at which the running middleware is mounted. Hono's own baseRoutePath throws if it comes from another copy of Hono than the
+ * application's, as with a linked package, so this reads the same property.
+ * @param {any} req @returns {string}
+ */
+function basePathOf(req) {
+  const [matchResult] = Object.getOwnPropertySymbols(Object.getPrototypeOf(req));
+  return req[matchResult]?.[0][req.routeIndex]?.[0][1].basePath ?? "";
 }

@@ -140,7 +140,7 @@ test("every example compiles under strict", () => {
   const files = (extension) => Object.entries(sources).map(([name, code]) => (write(`${name}.${extension}`, code), `${name}.${extension}`));
   const common = ["--noEmit", "--strict", "--types", "node", "--esModuleInterop"];
   const [latest, five] = [path.join(source, "node_modules/.bin/tsc"), path.join(tools, "typescript/bin/tsc")];
-  run(latest, ...common, "--module", "node16", ...files("mts"), ...files("cts"));
+  run(latest, ...common, "--module", "nodenext", ...files("mts"), ...files("cts"));
   run(latest, ...common, "--module", "preserve", "--moduleResolution", "bundler", "--skipLibCheck", ...files("ts"));
   run(five, ...common, "--module", "commonjs", "--target", "es2020", "--skipLibCheck", ...files("ts"));
 });
