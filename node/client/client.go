@@ -432,6 +432,8 @@ func (c *Client) sendOnce(ctx context.Context, n *node, call call, timeout, anno
 		}
 		if steps.connecting.Load() {
 			err = unconnectedError{err}
+		} else if errors.As(err, new(timeoutError)) && call.queue == nil {
+			c.conns.timeoutsOf(req.URL.Hostname()).Add(1)
 		}
 		return nil, nil, fmt.Errorf("client: %s: %w", base, err)
 	}

@@ -28,9 +28,10 @@ type connections struct {
 	queues *http.Client // for waits
 	long   *http.Client // for calls with a long description, if Config.Transport may use HTTP/2
 
-	dialer  dial.Dialer
-	sockets atomic.Int64 // that are open or connecting
-	adding  sync.Mutex   // so that no socket is opened while room is being made for another
+	dialer   dial.Dialer
+	timeouts sync.Map     // by host name, an *atomic.Int64 that counts the timeouts of its open connections
+	sockets  atomic.Int64 // that are open or connecting
+	adding   sync.Mutex   // so that no socket is opened while room is being made for another
 }
 
 // newConnections expects the defaults in cfg, except that of MaxConns.
@@ -69,7 +70,8 @@ func (c *connections) newPool(cfg Config, size, budget int) *http.Transport {
 			c.sockets.Add(-1)
 			return nil, err
 		}
-		return &countedConn{conn, sync.OnceFunc(func() { c.sockets.Add(-1) })}, nil
+		host, _, _ := net.SplitHostPort(address)
+		return &countedConn{Conn: conn, uncount: sync.OnceFunc(func() { c.sockets.Add(-1) }), timeouts: c.timeoutsOf(host)}, nil
 	}
 	secure := cfg.TLS.Clone()
 	if secure != nil {
@@ -92,6 +94,29 @@ func (c *connections) addSocket(budget int) {
 type countedConn struct {
 	net.Conn
 	uncount func()
+
+	timeouts *atomic.Int64 // of its host
+	expected atomic.Int64  // 1 more than their number at the first write
+}
+
+// timeoutsOf returns a new counter each time for an IP address, which cannot move.
+func (c *connections) timeoutsOf(host string) *atomic.Int64 {
+	if net.ParseIP(host) != nil {
+		return new(atomic.Int64)
+	}
+	count, _ := c.timeouts.LoadOrStore(host, new(atomic.Int64))
+	return count.(*atomic.Int64)
+}
+
+// Write fails once another connection to the same name has timed out, because this one may lead to
+// a former address too. net/http then repeats the request, and has no way to close the idle
+// connections of one host.
+func (c *countedConn) Write(b []byte) (int, error) {
+	now := c.timeouts.Load() + 1
+	if !c.expected.CompareAndSwap(0, now) && c.expected.Load() != now {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
 }
 
 func (c *countedConn) Close() error {

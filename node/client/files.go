@@ -18,8 +18,8 @@ const (
 	filePause    = 20 * time.Millisecond
 )
 
-// lacksFiles reports whether the process or the machine has too many open files. The resolver
-// passes that on only as text.
+// lacksFiles reports whether the process or the machine has too many open files. The text
+// of ENFILE begins with that of EMFILE.
 func lacksFiles(err error) bool {
 	return errors.As(err, new(unconnectedError)) && strings.Contains(err.Error(), syscall.EMFILE.Error())
 }

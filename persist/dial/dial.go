@@ -13,8 +13,10 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -23,7 +25,7 @@ const (
 
 	slowLookup     = 250 * time.Millisecond
 	connectTimeout = 3 * time.Second        // for one address, so that one SYN may be lost
-	nextAddress    = 300 * time.Millisecond // how long an address is tried alone, as in package net
+	nextAddress    = 100 * time.Millisecond // how long an address is tried alone; the minimum of RFC 8305
 	maxNames       = 1024
 )
 
@@ -105,11 +107,25 @@ func (d *Dialer) run(l *lookup, host string) {
 		resolve = net.DefaultResolver.LookupNetIP
 	}
 	l.addrs, l.err = resolve(ctx, "ip", host)
+	if l.err != nil {
+		l.err = cmp.Or(fileError(), l.err)
+	}
 	dns, ok := errors.AsType[*net.DNSError](l.err)
 	isGone := ok && dns.IsNotFound
 	if l.err != nil && !isGone && l.previous.addrs != nil {
 		l.result = l.previous
 	}
+}
+
+// fileError returns an error if the process has no free file. The resolver then says that a name
+// does not exist.
+func fileError() error {
+	f, err := os.Open(os.DevNull)
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return errors.Unwrap(err)
+	}
+	f.Close()
+	return nil
 }
 
 // DialContext is like the method of net.Dialer, for TCP.

@@ -141,7 +141,7 @@ func (req *Request) lacks(key string, keys []string) error {
 
 func (req *Request) example(keys []string) string {
 	if req.Example == nil {
-		return "each key in Keys, or join them with | for a single limit"
+		return "each key in Request.Keys, or pass the key of a single limit, with its parts joined by |"
 	}
 	return req.Example(req.Op, req.Name, slices.Clone(keys)) // a copy, so that the caller's list can stay on its stack
 }

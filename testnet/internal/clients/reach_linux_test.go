@@ -91,6 +91,18 @@ func TestClientsReachWhatOtherProgramsReach(t *testing.T) {
 				if seed&2 == 2 {
 					moveTo("127.0.0.10")
 					awaitColdBursts("after the record has moved")
+
+					former := p
+					defer former.inject(t, refuse)
+					eventually(func() bool { return isZero(degraded(100)) })
+					former.resetCounts()
+					former.inject(t, hang)
+					p = &proxy{node: former.node, distance: former.distance, seen: map[string]int{}}
+					d.proxies[0] = p
+					moveTo("127.0.0.11")
+					if !eventually(func() bool { return isZero(degraded(1)) }) || former.count("take") > 1 {
+						t.Errorf("%d calls have waited at the former address, want one", former.count("take"))
+					}
 				}
 
 				connect(situationTimeout)

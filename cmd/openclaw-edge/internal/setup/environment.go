@@ -182,6 +182,18 @@ func Variables(environment string) map[string]string {
 
 func value(environment, variable string) string { return Variables(environment)[variable] }
 
+// replaceValue assigns next to each variable of an environment file that has the value old.
+func replaceValue(environment, old, next string) string {
+	return assigns.ReplaceAllStringFunc(environment, func(line string) string {
+		for name, value := range Variables(strings.TrimSpace(line)) {
+			if value == old {
+				return strings.TrimSuffix(assignment(name, next), "\n")
+			}
+		}
+		return line
+	})
+}
+
 // token returns the first token in a variable of an environment file.
 func token(environment, variable string) string { return tokens(environment, variable)[0] }
 

@@ -78,6 +78,14 @@ func TestATokenRotatesInTwoSteps(t *testing.T) {
 	}
 }
 
+func TestCallersGetATokenWithItsEscapes(t *testing.T) {
+	create(t, Options{Nodes: three})
+	old := token(tree(t)["a/environment"], apiTokenEnv)
+	edit(t, "b/environment", old, `"`+old+","+newToken+`\$x"`)
+	warns(t)
+	contains(t, tree(t)[clientFile], apiTokenEnv+`="`+newToken+`\$x"`+"\n")
+}
+
 func TestALeakedTokenCanBeReplacedAtOnce(t *testing.T) {
 	create(t, Options{Nodes: three})
 	old := token(tree(t)[clientFile], apiTokenEnv)

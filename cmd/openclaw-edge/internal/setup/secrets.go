@@ -121,7 +121,7 @@ func (g *generator) environment() error {
 	g.maintain(clientFile, "# For applications. List the nearest node first.\n"+g.urlList(g.Nodes)+assignment(apiTokenEnv, next), g.urlList)
 	if used != "" && next != used {
 		text, _ := g.dir.read(clientFile)
-		g.dir.write(clientFile, strings.ReplaceAll(text, used, next), private)
+		g.dir.write(clientFile, replaceValue(text, used, next), private)
 		g.forCallers = append(g.forCallers, clientFile)
 	}
 

@@ -189,6 +189,9 @@ class Connection {
         const nodeFailed = !stale && !servesOthers && jobs.some(({ call }) => !call.waiting && !call.background);
         if (nodeFailed)
             this.#pool.failBlocked(cause);
+        if (nodeFailed && this.#used)
+            while (this.#pool.idle.length > 0)
+                this.#pool.idle[0].drop();
         for (const job of jobs) {
             if (this.#connected)
                 job.call.inDoubt = true;

@@ -5,7 +5,18 @@ var __importDefault = (this && this.__importDefault) || function (mod) {
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Lookup = void 0;
 const node_dns_1 = __importDefault(require("node:dns"));
+const node_fs_1 = __importDefault(require("node:fs"));
+const node_os_1 = __importDefault(require("node:os"));
 const slowLookup = 50;
+function fileError() {
+    try {
+        node_fs_1.default.closeSync(node_fs_1.default.openSync(node_os_1.default.devNull, "r"));
+    }
+    catch (error) {
+        if (error.code === "EMFILE" || error.code === "ENFILE")
+            return error;
+    }
+}
 class Lookup {
     known = [];
     working;
@@ -23,7 +34,8 @@ class Lookup {
     #start(host, options) {
         return new Promise((resolve, reject) => {
             const timer = this.known.length > 0 ? setTimeout(resolve, slowLookup).unref() : undefined;
-            node_dns_1.default.lookup(host, { ...options, all: true }, (error, addresses) => {
+            node_dns_1.default.lookup(host, { ...options, all: true }, (failure, addresses) => {
+                const error = failure && (fileError() ?? failure);
                 clearTimeout(timer);
                 this.#running = undefined;
                 if (!error)

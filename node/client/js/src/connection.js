@@ -211,6 +211,7 @@ export class Connection {
     const servesOthers = !this.#connected && this.#pool.responses > this.#responsesBefore;
     const nodeFailed = !stale && !servesOthers && jobs.some(({ call }) => !call.waiting && !call.background);
     if (nodeFailed) this.#pool.failBlocked(cause);
+    if (nodeFailed && this.#used) while (this.#pool.idle.length > 0) this.#pool.idle[0].drop(); // they may lead to a former address too
     for (const job of jobs) {
       if (this.#connected) job.call.inDoubt = true;
       if (stale && repeatable(job.call)) this.#pool.resend(job);

@@ -1,10 +1,21 @@
 // The addresses of one node's name. Node.js would resolve it for each connection, two at a time, on threads that other work may occupy.
 
 import dns from "node:dns";
+import fs from "node:fs";
+import os from "node:os";
 
 const slowLookup = 50; // ms; then the previous addresses are used
 
 /** @typedef {import("node:dns").LookupAddress} Address */
+
+/** Without a free file, the resolver says that a name does not exist. @returns {NodeJS.ErrnoException | undefined} */
+function fileError() {
+  try {
+    fs.closeSync(fs.openSync(os.devNull, "r"));
+  } catch (/** @type {any} */ error) {
+    if (error.code === "EMFILE" || error.code === "ENFILE") return error;
+  }
+}
 
 export class Lookup {
   /** @type {Address[]} */
@@ -28,7 +39,8 @@ export class Lookup {
   #start(host, options) {
     return new Promise((resolve, reject) => {
       const timer = this.known.length > 0 ? setTimeout(resolve, slowLookup).unref() : undefined;
-      dns.lookup(host, { ...options, all: true }, (error, addresses) => {
+      dns.lookup(host, { ...options, all: true }, (failure, addresses) => {
+        const error = failure && (fileError() ?? failure);
         clearTimeout(timer);
         this.#running = undefined;
         if (!error) this.known = addresses;

@@ -209,6 +209,7 @@ func TestAWrongFileIsRejectedEarly(t *testing.T) {
 	start := "org,plan\n" + strings.Repeat("a,pro\n", 150)
 	for _, c := range []struct{ start, repeated, want string }{
 		{"\x1f\x8b\x08\x00", "x", "the format gz"},
+		{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "\x00", "sheet as CSV"},
 		{"o\x00r\x00g\x00", ",\x00", "UTF-16 with a byte order mark"},
 		{"", "\x00", "line 1: the text is neither"},
 		{"", "{}\n", "no header"},

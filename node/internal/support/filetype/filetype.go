@@ -2,6 +2,7 @@
 package filetype
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/gabriel-vasile/mimetype"
@@ -16,5 +17,8 @@ func Binary(head []byte) string {
 			return ""
 		}
 	}
-	return strings.TrimPrefix(format.Extension(), ".")
+	if format.Parent() == nil { // unknown
+		return ""
+	}
+	return cmp.Or(strings.TrimPrefix(format.Extension(), "."), format.String())
 }

@@ -191,9 +191,9 @@ func TestInvalidExpiriesOfOverridesAreRejected(t *testing.T) {
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		for fields, want := range map[string]string{
-			`"for":"1h"`:                                  "needs a capacity",
-			`"capacity":1,"for":""`:                       "invalid for",
-			`"capacity":1,"for":7`:                        "invalid JSON",
+			`"for":"1h"`:            "needs a capacity",
+			`"capacity":1,"for":""`: "invalid for",
+			`"capacity":1,"for":7`:  "invalid JSON",
 			`"capacity":1,"until":"1999-01-01T00:00:00Z"`: "in the past",
 			`"capacity":1,"for":"1h",` + until:            "only one",
 		} {

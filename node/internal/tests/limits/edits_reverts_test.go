@@ -118,7 +118,7 @@ func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
 	for _, mistake := range []string{"capacity: 0, window: month", "capacity: 5, refill_rate: 1/d", lowercase} {
 		t.Run(mistake, func(t *testing.T) {
 			withEdits(t, prepaid, func(e *editor) {
-				e.idle(70 * day) // during the first 70 days, the previous month has the same generation number as a lifetime window
+				e.idle(70 * day)                                                                   // during the first 70 days, the previous month has the same generation number as a lifetime window
 				e.OK(`PUT /-/plans/org=Ann {"overrides":{"a":30}}`, "POST /v1/take/a/Ann?cost=10") // a prepaid balance cannot be reset
 				cleared := e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=10m")
 				e.OK("POST /v1/reset/a/Ann", "DELETE /-/plans/org=Ann", "POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=10")

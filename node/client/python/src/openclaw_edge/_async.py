@@ -133,6 +133,11 @@ class SteppingConnector(aiohttp.TCPConnector):
 
         vars(self)["_factory"] = create_protocol
 
+    def close_idle(self, url: URL) -> None:
+        for key, pool in getattr(self, "_conns", {}).items():
+            while pool and (key.host, key.port) == (url.raw_host, url.port):
+                pool.pop()[0].close()
+
     def idle(self) -> list[Any]:
         """Returns aiohttp's private pools. Each is a mutable sequence of pairs of a protocol and a time."""
         return list(getattr(self, "_conns", {}).values())
@@ -250,6 +255,8 @@ class LoopPool:
         except SilentError:
             return SILENT
         except TimeoutError:
+            if progress.reused and not send.hold:
+                self._connectors[0].close_idle(url)  # the others may lead to a former address too
             return Failure("timed out", progress.connected)
         except (OSError, aiohttp.ClientError) as error:
             stale = progress.reused and isinstance(error, ConnectionError | aiohttp.ClientConnectionError)

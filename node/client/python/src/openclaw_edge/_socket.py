@@ -1,5 +1,6 @@
 """Timeouts that the socket module lacks: its own does not cover name resolution, and starts again with every read."""
 
+import encodings.idna  # noqa: F401  (Python remembers if loading it at the first lookup has failed, as for lack of files)
 import errno
 import http.client
 import io

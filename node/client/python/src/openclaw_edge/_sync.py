@@ -130,6 +130,8 @@ class Pool:
         except (OSError, http.client.HTTPException) as error:
             if cancel and cancel.is_set():
                 raise CancelledError from None
+            if pooled and isinstance(error, TimeoutError) and not send.hold:
+                self.close()  # the others may lead to a former address too
             stale = pooled is not None and isinstance(error, ConnectionError | ssl.SSLEOFError)
             return Failure(send.cause_of(error), sent, stale, lacks_files(error))
         finally:
