@@ -87,6 +87,7 @@ func newModule(t *testing.T) string {
 
 // exploreModule ends when no test is left to play, or when one has written the file story/started.
 func exploreModule(t *testing.T, module, pattern string) (string, error) {
+	os.Remove(filepath.Join(module, "story/started")) // a history of the previous call may have written it again
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() {

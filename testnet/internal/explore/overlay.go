@@ -19,7 +19,10 @@ var additions embed.FS
 
 var extendedPackages = []string{"runtime", "internal/abi", "os", "crypto/internal/sysrand"}
 
-// A replacement changes a file below GOROOT/src, in which old must occur exactly once.
+// fastMaps hashes keys without calling Hasher, in several places.
+const fastMaps = "internal/runtime/maps/runtime_fast64.go"
+
+// A replacement changes a file below GOROOT/src, in which old must occur exactly once, except in fastMaps.
 // In new, $0 stands for old.
 type replacement struct{ file, old, new string }
 
@@ -27,7 +30,8 @@ var replacements = []replacement{
 	// Random numbers. The seed at startup is fixed, because it keys the hashes of all maps.
 	{"runtime/rand.go", "globalRand.state.Init(*seed)", "clear(seed[:]); $0"},
 	{"runtime/rand.go", "func rand() uint64 {", "$0 return replayRand(getg());"},
-	{"runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = seed[0]"}, // threads start at any time
+	{"runtime/rand.go", "mp.cheaprand = uint32(rand())", "mp.cheaprand = uint32(seed[0])"}, // threads start at any time
+	{"runtime/rand.go", "mp.cheaprand64 = rand()", "mp.cheaprand64 = seed[1]"},
 	{"runtime/runtime2.go", "\tvalgrindStackID uintptr", "$0; replayState uint64"},
 	{"runtime/proc.go", "\nfunc main() {", "$0 replaySeed();"},
 	{"runtime/proc.go", "newg.bubble = callergp.bubble", "$0; newg.replayState = replayRand(callergp)"},
@@ -41,6 +45,7 @@ var replacements = []replacement{
 		"h uintptr) uintptr { if replayIsPointer(t) { return replayPointerHash(p, h) }\n" +
 			"if t.TFlag&abi.TFlagRegularMemory != 0 && !t.Pointers()"},
 	{"internal/abi/map.go", "\tHasher ", "\tReplayHasher "},
+	{fastMaps, "if memHashAESImplemented && UseAeshash {", "if k := key; typ.Key.Pointers() { hash = typ.Hasher(abi.NoEscape(unsafe.Pointer(&k)), m.seed) } else $0"},
 	{"reflect/map.go", "mt.Hasher = ", "mt.ReplayHasher = "},
 
 	// A select sorts its channels, and starts their timers in that order. Sort by age, not address.
@@ -115,10 +120,10 @@ func overlayFiles(sources string) (map[string]string, error) {
 			}
 			files[r.file] = string(text)
 		}
-		if count := strings.Count(files[r.file], r.old); count != 1 {
+		if count := strings.Count(files[r.file], r.old); count == 0 || count > 1 && r.file != fastMaps {
 			return nil, fmt.Errorf("%s has %q %d times instead of once", r.file, r.old, count)
 		}
-		files[r.file] = strings.Replace(files[r.file], r.old, strings.ReplaceAll(r.new, "$0", r.old), 1)
+		files[r.file] = strings.ReplaceAll(files[r.file], r.old, strings.ReplaceAll(r.new, "$0", r.old))
 	}
 	return files, nil
 }
