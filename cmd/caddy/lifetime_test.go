@@ -115,7 +115,7 @@ func TestAReloadBringsNewLimitsAndLogs(t *testing.T) {
 func TestALimitThatIsRemovedLaterDoesNotFailOpen(t *testing.T) {
 	t.Parallel()
 	c := newInstance(t, quota).run(caddyfile(edge(""), "openclaw_limit /open site\nopenclaw_limit /closed site {\nfail_closed\n}"))
-	c.write("edge.yaml", "version: 2\nlimits: [{name: other, capacity: 1, refill_rate: 1/h}]\n")
+	c.write("edge.yaml", "version: 2\ndiscard: [site]\nlimits: [{name: other, capacity: 1, refill_rate: 1/h}]\n")
 	eventually(t, "status 500", func() bool { return c.get("/open").status == http.StatusInternalServerError })
 	c.expect("/closed", nil, 503)
 }
