@@ -40,8 +40,9 @@ type Bucket = limiter.Bucket
 //
 // The parts of a composite key are joined by |. If a key has the wrong number of parts, blocks and
 // exemptions are checked against its first part.
-func (n *Node) Take(limit, key string, cost int64) (Decision, error) {
-	return n.core().Take(limit, key, cost)
+func (n *Node) Take(limit, key string, cost int64) (d Decision, err error) {
+	err = n.core().TakeInto(&d, limit, key, cost)
+	return d, err
 }
 
 // Charge records tokens that have already been used, even if the bucket has fewer left. If it

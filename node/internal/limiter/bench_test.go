@@ -24,16 +24,18 @@ func BenchmarkTake(b *testing.B) {
 		}
 		b.Run(fmt.Sprintf("keys=%d/serial", keys), func(b *testing.B) {
 			b.ReportAllocs()
+			var d Decision
 			for i := range b.N {
-				n.Take("bench", names[order[i&(1<<20-1)]], 1)
+				n.TakeInto(&d, "bench", names[order[i&(1<<20-1)]], 1)
 			}
 		})
 		b.Run(fmt.Sprintf("keys=%d/parallel", keys), func(b *testing.B) {
 			b.ReportAllocs()
 			var start atomic.Int64
 			b.RunParallel(func(pb *testing.PB) {
+				var d Decision
 				for i := int(start.Add(500_000)); pb.Next(); i++ {
-					n.Take("bench", names[order[i&(1<<20-1)]], 1)
+					n.TakeInto(&d, "bench", names[order[i&(1<<20-1)]], 1)
 				}
 			})
 		})

@@ -9,6 +9,7 @@ func (n *Limiter) AfterRead(f func()) { n.afterRead = f }
 // get them from calls_test.go.
 type Calls interface {
 	Take(limit, key string, cost int64) (Decision, error)
+	TakeInto(d *Decision, limit, key string, cost int64) error
 	Charge(limit, key string, cost int64) (Bucket, error)
 	Credit(limit, key string, tokens int64) (Decision, error)
 	Look(limit, key string) (Bucket, error)
@@ -34,6 +35,12 @@ func (n *Limiter) calls() Calls {
 
 func (n *Limiter) Take(limit, key string, cost int64) (Decision, error) {
 	return n.calls().Take(limit, key, cost)
+}
+
+// TakeInto is Take as node.Node makes it, without a copy of the result. It is for benchmarks.
+func (n *Limiter) TakeInto(d *Decision, limit, key string, cost int64) {
+	*d = Decision{}
+	n.calls().TakeInto(d, limit, key, cost)
 }
 
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {

@@ -54,19 +54,27 @@ func (e *API) Do(req *decision.Request, r *http.Request, isRefund bool, res *dec
 // Take implements node.Node.Take. A plain take skips the decision service, whose request and result
 // would cost as much as the take.
 func (e *API) Take(name, text string, cost int64) (d limiter.Decision, err error) {
+	err = e.TakeInto(&d, name, text, cost)
+	return d, err
+}
+
+// TakeInto is Take with the result in d, which must be zero. A caller that passed on the result of
+// Take would copy it, which adds a quarter to the time of a take.
+func (e *API) TakeInto(d *limiter.Decision, name, text string, cost int64) (err error) {
 	takes := e.Decisions.Limiter
 	takes.StartGate().WaitToRead() // TryTake records the use
 	d.Limit, d.Cost = takes.Store().InForce().Find(name), cost
-	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !takes.TryTake(&d, text) {
-		return e.takeSlowly(name, text, cost)
+	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !takes.TryTake(d, text) {
+		*d, err = e.takeSlowly(name, text, cost)
+		return err
 	}
 	if !d.Allowed || d.Untaken {
-		takes.LogDenial(&d, text, denials.Request{})
+		takes.LogDenial(d, text, denials.Request{})
 	}
 	if d.Blocked {
-		return d, d.Limit.Blocked(text)
+		return d.Limit.Blocked(text)
 	}
-	return d, nil
+	return nil
 }
 
 func (e *API) takeSlowly(name, text string, cost int64) (limiter.Decision, error) {
