@@ -10,6 +10,16 @@ import (
 
 const maxLookup = 100
 
+// LookRating returns the rating of a subject, which is empty if nobody has rated it.
+func (r *Ratings) LookRating(name string) Rating {
+	r.pages.RLock()
+	defer r.pages.RUnlock()
+	if sub := r.subjects[name]; sub != nil {
+		return sub.rating()
+	}
+	return Rating{Subject: name}
+}
+
 // LookRatings returns the ratings of up to 100 subjects in their order, and a rater's vote on each:
 // 1, -1, or 0 for none. The rater may be empty.
 func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, votes []int, err error) {

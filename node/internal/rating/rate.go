@@ -255,13 +255,3 @@ func (page *votePage) restamp(rater uint64, value int, now crdt.Stamp) bool {
 func (sub *subject) rating() Rating {
 	return ratingOf(&sub.Entry)
 }
-
-// LookRating is what is said about a subject; nothing yet about one that nobody has rated.
-func (r *Ratings) LookRating(name string) Rating {
-	r.pages.Lock()
-	defer r.pages.Unlock()
-	if sub := r.subjects[name]; sub != nil {
-		return sub.rating()
-	}
-	return Rating{Subject: name}
-}

@@ -1,15 +1,37 @@
 package httpapi
 
 import (
+	"encoding/json/jsontext"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/rating"
 )
 
-// These routes are outside /v1/ratings, where every name is a subject.
+// rating handles GET /v1/ratings/{subject}.
+func (s *API) rating(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	subject, err := subjectPath(r, rest)
+	if err != nil {
+		return 0, err
+	}
+	return replyWith(w, func(b []byte) []byte {
+		return append(appendRating(append(b, '{'), s.Ratings.LookRating(subject)), '}')
+	})
+}
+
+// ranking handles GET /v1/ratings?top=10&prefix=.
+func (s *API) ranking(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+	top, err := readCount(r, "top", defaultTop, maxRanked)
+	if err != nil {
+		return 0, err
+	}
+	return writeRatings(w, s.Ratings.TopRatings(top, r.URL.Query().Get("prefix")), nil, "")
+}
+
+// The routes below are outside /v1/ratings, where every name is a subject.
 
 const lookupHelp = `expected {"subjects":["latte","mocha"],"rater":"alice"}, where rater is optional`
 
@@ -39,18 +61,10 @@ func (s *API) lookUpRatings(w http.ResponseWriter, r *http.Request, _ string) (i
 	if err != nil {
 		return 0, err
 	}
-	type row struct {
-		ratingBody
-		Vote *int `json:"vote,omitempty"`
+	if in.Rater == "" {
+		votes = nil
 	}
-	rows := make([]row, len(all))
-	for i := range all {
-		rows[i].ratingBody = newRatingBody(all[i])
-		if in.Rater != "" {
-			rows[i].Vote = &votes[i]
-		}
-	}
-	return reply(w, map[string][]row{"ratings": rows})
+	return writeRatings(w, all, votes, "")
 }
 
 // rankingPage handles GET /v1/ranking?top=10&prefix=&order=worst&after=CURSOR.
@@ -69,23 +83,45 @@ func (s *API) rankingPage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if !slices.Contains([]string{"", "best", "worst", "disliked"}, order) {
 		return 0, api.Refuse("invalid order %.64q; use disliked, best or worst", api.Redact(order))
 	}
-	return s.writeRanking(w, rating.RankingQuery{
+	page, next, err := s.Ratings.Ranking(rating.RankingQuery{
 		Top: top, Prefix: query.Get("prefix"),
 		Worst: order == "worst", Disliked: order == "disliked", After: query.Get("after"),
 	})
-}
-
-func (s *API) writeRanking(w http.ResponseWriter, q rating.RankingQuery) (int, error) {
-	page, next, err := s.Ratings.Ranking(q)
 	if err != nil {
 		return 0, err
 	}
-	rows := make([]ratingBody, len(page))
-	for i := range page {
-		rows[i] = newRatingBody(page[i])
-	}
-	return reply(w, struct {
-		Ratings []ratingBody `json:"ratings"`
-		Next    string       `json:"next,omitempty"`
-	}{rows, next})
+	return writeRatings(w, page, nil, next)
+}
+
+// writeRatings responds with a list of ratings. votes is nil, or has a rater's vote on each. next
+// is the cursor of the next page, or empty.
+func writeRatings(w http.ResponseWriter, all []rating.Rating, votes []int, next string) (int, error) {
+	return replyWith(w, func(b []byte) []byte {
+		b = append(b, `{"ratings":[`...)
+		for i := range all {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = appendRating(append(b, '{'), all[i])
+			if votes != nil {
+				b = strconv.AppendInt(append(b, `,"vote":`...), int64(votes[i]), 10)
+			}
+			b = append(b, '}')
+		}
+		b = append(b, ']')
+		if next != "" {
+			b = appendString(append(b, `,"next":`...), next)
+		}
+		return append(b, '}')
+	})
+}
+
+// appendRating appends the fields of a rating, without braces.
+func appendRating(b []byte, r rating.Rating) []byte {
+	b = appendString(append(b, `"subject":`...), r.Subject)
+	b = strconv.AppendInt(append(b, `,"up":`...), r.Up, 10)
+	b = strconv.AppendInt(append(b, `,"down":`...), r.Down, 10)
+	b = strconv.AppendInt(append(b, `,"votes":`...), r.Up+r.Down, 10)
+	b = strconv.AppendInt(append(b, `,"score":`...), r.Up-r.Down, 10)
+	return jsontext.AppendFloat(append(b, `,"wilson_lower_bound":`...), r.Wilson, 64)
 }

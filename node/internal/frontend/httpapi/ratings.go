@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -20,20 +21,6 @@ const (
 	maxRanked  = 1000
 	ballotHelp = `expected {"vote":1,"rater":"alice"}, where vote is 1, -1, or 0 to withdraw, and rater is omitted for an anonymous vote`
 )
-
-// ratingBody is one rating, alone and in a ranking.
-type ratingBody struct {
-	Subject string  `json:"subject"`
-	Up      int64   `json:"up"`
-	Down    int64   `json:"down"`
-	Votes   int64   `json:"votes"` // up + down
-	Score   int64   `json:"score"` // up - down
-	Wilson  float64 `json:"wilson_lower_bound"`
-}
-
-func newRatingBody(r rating.Rating) ratingBody {
-	return ratingBody{r.Subject, r.Up, r.Down, r.Up + r.Down, r.Up - r.Down, r.Wilson}
-}
 
 // rate is POST /v1/ratings/{subject}: 200 with the rating as it is now, and whether this request
 // changed it; or 429 with the body of a take, if the rater's bucket is dry.
@@ -58,12 +45,13 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 	if !res.Allowed {
 		return s.writeTake(w, nil, &res), nil
 	}
-	s.setRateLimit(w.Header(), &res)
-	return reply(w, struct {
-		ratingBody
-		Vote    int  `json:"vote"`
-		Changed bool `json:"changed"`
-	}{newRatingBody(out.Rating), b.Vote, out.Changed})
+	writeHead(w, &res, s.headerOptions(), jsonField)
+	writeBody(w, func(body []byte) []byte {
+		body = appendRating(append(body, '{'), out.Rating)
+		body = strconv.AppendInt(append(body, `,"vote":`...), int64(b.Vote), 10)
+		return append(strconv.AppendBool(append(body, `,"changed":`...), out.Changed), '}')
+	})
+	return http.StatusOK, nil
 }
 
 func (s *API) readBallot(w http.ResponseWriter, r *http.Request, rest string) (b rating.Ballot, err error) {
@@ -113,29 +101,6 @@ func subjectPath(r *http.Request, rest string) (string, error) {
 		err = (&rating.Ballot{Subject: subject, Vote: 1}).Check()
 	}
 	return subject, err
-}
-
-// rating is GET /v1/ratings/{subject}.
-func (s *API) rating(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	subject, err := subjectPath(r, rest)
-	if err != nil {
-		return 0, err
-	}
-	return reply(w, newRatingBody(s.Ratings.LookRating(subject)))
-}
-
-// ranking is GET /v1/ratings?top=10&prefix=.
-func (s *API) ranking(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	top, err := readCount(r, "top", defaultTop, maxRanked)
-	if err != nil {
-		return 0, err
-	}
-	list := s.Ratings.TopRatings(top, r.URL.Query().Get("prefix"))
-	out := make([]ratingBody, len(list))
-	for i := range list {
-		out[i] = newRatingBody(list[i])
-	}
-	return reply(w, map[string][]ratingBody{"ratings": out})
 }
 
 // removeRating is DELETE /v1/ratings/{subject}.

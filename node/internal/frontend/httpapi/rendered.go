@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -67,6 +68,14 @@ func newFixedField(name, value string) *fixedField {
 	return &fixedField{name, []string{value}, []byte(value)}
 }
 
+func (f *fixedField) addTo(w http.ResponseWriter) {
+	if direct, ok := w.(headers.Adder); ok {
+		direct.AddHeader(f.name, f.text)
+	} else {
+		w.Header()[f.name] = f.values
+	}
+}
+
 var (
 	noStoreField = newFixedField("Cache-Control", "no-store")
 	jsonField    = newFixedField("Content-Type", "application/json")
@@ -75,11 +84,10 @@ var (
 // writeHead writes the status, the header fields of a decision and the additional field in its last
 // parameter. It returns the status.
 func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options, more *fixedField) int {
+	more.addTo(w)
 	if direct, ok := w.(headers.Adder); ok {
-		direct.AddHeader(more.name, more.text)
 		headers.Add(direct, res, opts)
 	} else {
-		w.Header()[more.name] = more.values
 		headers.Set(w.Header(), res, opts)
 	}
 	status := http.StatusOK
@@ -88,4 +96,24 @@ func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options
 	}
 	w.WriteHeader(status)
 	return status
+}
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// writeBody writes what encode appends to a pooled buffer, and a line break.
+func writeBody(w http.ResponseWriter, encode func([]byte) []byte) {
+	b := buffers.Get().(*[]byte)
+	*b = append(encode((*b)[:0]), '\n')
+	w.Write(*b)
+	if cap(*b) <= smallBody {
+		buffers.Put(b)
+	}
+}
+
+// replyWith is like reply for frequent calls, which append their JSON without reflection.
+func replyWith(w http.ResponseWriter, encode func([]byte) []byte) (int, error) {
+	jsonField.addTo(w)
+	w.WriteHeader(http.StatusOK)
+	writeBody(w, encode)
+	return http.StatusOK, nil
 }

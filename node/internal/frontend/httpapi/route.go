@@ -45,10 +45,17 @@ type method struct {
 	ok, limited prometheus.Counter
 }
 
-// FastPaths returns the prefixes of the paths that package lane may serve. Their handlers write short responses, use neither the request's
-// context nor an http.ResponseController, and keep only strings of the request. One that waits for a strict limit has its own timeout.
+// FastPaths returns the prefixes of the paths that package lane may serve. Their handlers write
+// responses of bounded size, need neither the request's context nor an http.ResponseController, and
+// keep only strings of the request. One that waits for a strict limit has its own timeout.
+//
+// The probes are here because clients send them over the connections of their other calls. A wait
+// in a queue is not, because it ends with its context.
 func FastPaths() []string {
-	return []string{"/v1/take/", "/v1/check/", "/v1/reserve/", "/v1/settle/", "/v1/renew/", "/v1/refund/", "/v1/charge/", "/v1/credit/", "/v1/reset/", "/v1/buckets/"}
+	return []string{
+		"/v1/take", "/v1/check/", "/v1/reserve/", "/v1/settle/", "/v1/renew/", "/v1/refund/", "/v1/charge/", "/v1/credit/", "/v1/reset/", "/v1/buckets/",
+		"/v1/ratings", "/v1/rating-lookup", "/v1/ranking", "/v1/observe/", "/v1/wait/pause/", "/v1/wait/report/", "/healthz", "/readyz",
+	}
 }
 
 func (s *API) buildRoutes() {
@@ -77,7 +84,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/wait/pause/{limit}/{key}", access.Authorized, s.pause},
 		{"POST", "/v1/wait/report/{limit}/{key}", access.Authorized, s.report},
 		{"POST", "/v1/ratings/{subject}", access.Authorized, s.rate},
-		{"GET", "/v1/ratings/{subject}", access.Reads, s.rating},
+		{"GET", "/v1/ratings/{subject}", access.Reads, withQuery(s.rating)},
 		{"DELETE", "/v1/ratings/{subject}", access.Operator, withQuery(s.removeRating)},
 		{"POST", "/-/forget/{node}", access.Operator, withQuery(s.forget, "force")},
 		{"GET", "/-/plans/{customer}", access.Operator, s.customer},

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -48,16 +47,12 @@ func (s *API) refund(w http.ResponseWriter, c *call) (int, error) {
 	return http.StatusNoContent, nil
 }
 
-var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}
-
 // writeTake answers with the body of a take. first is fields that stand before it.
 func (s *API) writeTake(w http.ResponseWriter, first []byte, res *decision.Result) int {
 	status := writeHead(w, res, s.headerOptions(), jsonField)
-	b := buffers.Get().(*[]byte)
-	*b = append(append((*b)[:0], '{'), first...)
-	*b = append(s.appendTake(*b, res), "}\n"...)
-	w.Write(*b)
-	buffers.Put(b)
+	writeBody(w, func(b []byte) []byte {
+		return append(s.appendTake(append(append(b, '{'), first...), res), '}')
+	})
 	return status
 }
 

@@ -1,15 +1,16 @@
 // Package lane is the HTTP fast path. It serves short HTTP/1.1 requests on their connection, at
 // about half the CPU cost of net/http, and calls the same handler.
 //
-// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32
-// KiB and 100 lines, and a body only if that has arrived with the header. Every connection starts
+// It serves a GET or POST of up to 32 KiB for one of Config.Paths, with any percent-encoding, up to
+// 100 header lines, and a body only if that follows the header promptly. Every connection starts
 // on the fast path, the "lane". It is handed to net/http permanently at the first request of any
 // other kind, such as one that is malformed, or has Connection: close, Transfer-Encoding or Expect.
 //
 // A handler must not change the request, and may keep only its strings. The request's context is
 // never canceled. The response is sent when the handler returns. A panic with http.ErrAbortHandler
 // closes the connection instead. Connection: close in a response ends the connection, but is left
-// out while pipelined requests are waiting.
+// out while pipelined requests are waiting. A response always has a Content-Length, whereas
+// net/http sends a long one in chunks.
 //
 //	lane.go      the listener
 //	session.go   one connection, with or without TLS

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/frontend/httpapi"
 )
 
 // echo responds with a description of the request that it has received.
@@ -55,7 +57,7 @@ func served(t testing.TB, withLane bool, timeout time.Duration) (address string,
 			}
 		}}
 	if withLane {
-		l = Listen(Config{Listener: l, Handler: srv.Handler, Paths: []string{"/v1/take/", "/v1/check/"}, State: func(net.Conn, http.ConnState) {},
+		l = Listen(Config{Listener: l, Handler: srv.Handler, Paths: httpapi.FastPaths(), State: func(net.Conn, http.ConnState) {},
 			Timeout: timeout, Idle: time.Minute, Log: slog.New(slog.DiscardHandler)})
 	}
 	ended := make(chan error, 1)
@@ -105,12 +107,21 @@ var staying = []string{
 	post("b", "Content-Length: 6\r\n", "cost=5") + post("b", "Content-Length: 7\r\n", "cost=50") + post("b", "Content-Length: 0\r\n", "") + take,
 	"GET /v1/check/a HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}" + take,
 	take + post("b?k="+strings.Repeat("%41", 5000), "X: "+strings.Repeat("x", 8000)+"\r\n", "") + post(strings.Repeat("%2F", 255), "", ""),
+	withBody("/v1/ratings/tea", `{"vote":1}`) + get("/v1/ratings/a%2Fb") + get("/v1/ratings?top=3") + get("/v1/ranking?prefix=t") + get("/readyz") + get("/healthz"),
+	withBody("/v1/take", `{"takes":[]}`) + withBody("/v1/rating-lookup", strings.Repeat(" ", 3*usualRequest)) + withBody("/v1/observe/a/", "{}") + take,
+}
+
+func get(target string) string { return "GET " + target + " HTTP/1.1\r\nHost: a\r\n\r\n" }
+
+func withBody(target, body string) string {
+	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", target, len(body), body)
 }
 
 var streams = append([]string{
 	post("%", "", ""), post("%4", "", ""), post("%4?0", "", ""), post("%g0", "", ""), post("b?\x7f", "", ""), post("b c", "", ""), post("b", "X: \x7f\r\n", ""),
 	post("b", "Content-Length: 6\r\n", "cost"), post("b", "Content-Length: +1\r\n", "x"), post("b", "Content-Length: 1\r\nContent-Length: 2\r\n", "xy"),
 	post("b", "Content-Length: 1\r\n", "x\r\n") + take, post("b", strings.Repeat("X: 1\r\n", maxLines), ""), post(strings.Repeat("b", maxRequest), "", ""),
+	withBody("/v1/take", strings.Repeat(" ", maxRequest)) + take,
 	take, check, take + take + check + take,
 	take + "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\ncost=5" + take,
 	take + "GET / HTTP/1.1\r\nHost: a\r\n\r\n" + take,
@@ -219,6 +230,64 @@ func TestCloseAnswersAWaitingRequest(t *testing.T) {
 		go l.Close()
 		if out, err := io.ReadAll(client); err != nil || strings.Count(string(out), "200 OK") != 1 || !strings.Contains(string(out), "Connection: close") {
 			t.Errorf("got %q, %v; want one response that ends the connection", out, err)
+		}
+	})
+}
+
+// piped serves one connection on the fast path, and returns its other end.
+func piped(t *testing.T, handler http.HandlerFunc) (*Listener, net.Conn) {
+	client, server := net.Pipe()
+	l := &Listener{accepted: make(chan net.Conn, 1), closed: make(chan struct{}), open: map[net.Conn]struct{}{}, Config: Config{
+		Listener: noListener{}, Paths: []string{"/"}, State: func(net.Conn, http.ConnState) {}, Timeout: time.Second, Idle: time.Hour, Handler: handler,
+	}}
+	l.serve(server)
+	t.Cleanup(func() { l.Close() })
+	return l, client
+}
+
+func TestABodyMayFollowItsHeaderPromptly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, client := piped(t, echo)
+		header := strings.TrimSuffix(withBody("/v1/take", "abc"), "abc")
+		for range 2 {
+			for _, piece := range []string{header, "a", "bc"} {
+				time.Sleep(bodyPatience / 3)
+				io.WriteString(client, piece)
+			}
+			response := make([]byte, 1000)
+			if n, err := client.Read(response); !strings.Contains(string(response[:n]), `3 "abc"`) {
+				t.Fatalf("got %q, %v", response[:n], err)
+			}
+			time.Sleep(time.Minute)
+		}
+
+		io.WriteString(client, header+"a")
+		time.Sleep(bodyPatience)
+		synctest.Wait()
+		if len(l.accepted) == 0 {
+			t.Fatal("a request with a late body was not handed over")
+		}
+		client.Close()
+		if got, _ := io.ReadAll(<-l.accepted); string(got) != header+"a" {
+			t.Errorf("net/http gets %q", got)
+		}
+	})
+}
+
+func TestALargeResponseMustBeReadWithinTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, client := piped(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, maxKept)) })
+		response := make([]byte, 2*maxKept)
+		for _, c := range []struct {
+			delay time.Duration
+			want  error
+		}{{0, nil}, {time.Second / 2, nil}, {2 * time.Second, io.EOF}} {
+			io.WriteString(client, take)
+			time.Sleep(c.delay)
+			if _, err := client.Read(response); !errors.Is(err, c.want) {
+				t.Errorf("after %v: got %v, want %v", c.delay, err, c.want)
+			}
+			time.Sleep(time.Minute)
 		}
 	})
 }

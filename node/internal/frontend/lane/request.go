@@ -2,6 +2,7 @@ package lane
 
 import (
 	"bytes"
+	"math/bits"
 	"net/http"
 	"net/textproto"
 	"net/url"
@@ -68,9 +69,10 @@ func newRequest(peer string) *request {
 type form uint8
 
 const (
-	part  form = iota // an incomplete request
-	whole             // a complete request that the fast path can serve
-	other             // a request that must be handed to net/http
+	part     form = iota // an incomplete request
+	headOnly             // the complete header of a POST, whose body is incomplete
+	whole                // a complete request that the fast path can serve
+	other                // a request that must be handed to net/http
 )
 
 // room returns the unused part of the buffer, for the next read.
@@ -124,13 +126,27 @@ func (r *request) read(paths []string) form {
 	r.ContentLength = r.length
 	r.size, r.Body = end+len(headEnd), http.NoBody
 	if r.ContentLength > 0 {
-		if r.ContentLength > int64(len(r.buf)-r.size) { // the body may never arrive: a proxy's check can copy its client's Content-Length
-			return other
+		if r.ContentLength > int64(len(r.buf)-r.size) {
+			return r.makeRoomForBody()
 		}
 		r.body.Reset(r.buf[r.size:][:r.ContentLength])
 		r.size, r.Body = r.size+int(r.ContentLength), &r.body
 	}
 	return whole
+}
+
+// makeRoomForBody classifies a request whose body is incomplete. Some clients, such as Python's,
+// write it separately. That of a GET may never arrive: a proxy's check can copy its client's
+// Content-Length.
+func (r *request) makeRoomForBody() form {
+	size := int64(r.size) + r.ContentLength
+	if r.Method != http.MethodPost || size > maxRequest {
+		return other
+	}
+	if size > int64(cap(r.buf)) {
+		r.buf = append(make([]byte, 0, 1<<bits.Len64(uint64(size-1))), r.buf...)
+	}
+	return headOnly
 }
 
 // hasBareEnd reports whether b has a line that ends in \n without \r. Parsing such a request is

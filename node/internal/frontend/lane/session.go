@@ -62,6 +62,9 @@ func (s *session) serve() (next net.Conn) {
 	if s.awaits(time.Now()) {
 		s.run()
 	}
+	if s.deadline.forBody {
+		s.rest = s.in.buf // the body is late, or will not come
+	}
 	if s.rest == nil {
 		return nil
 	}
@@ -101,16 +104,34 @@ func (s *session) take(n int, err error) bool {
 			return false
 		case part:
 			return s.awaits(now)
+		case headOnly:
+			return s.deadline.awaitBody(now) && s.awaits(now)
 		case whole:
-			s.deadline.begun = false
+			s.deadline.endRequest()
 			s.Handler.ServeHTTP(s.out, &s.in.Request)
 			isLast := (s.out.asksToClose() || s.isEnding()) && s.prepareToClose()
-			if _, err := s.stream.Write(s.out.finish(now)); err != nil || isLast {
+			if s.respond(now) != nil || isLast {
 				return false
 			}
 			s.in.next()
 		}
 	}
+}
+
+// maxKept is the size in bytes up to which a connection keeps the buffers of a response.
+const maxKept = 32 << 10
+
+// respond sends the response. A client must read a large one within Config.Timeout, and not within
+// Config.Idle, because it holds memory that is not counted for the connection.
+func (s *session) respond(now time.Time) error {
+	response := s.out.finish(now)
+	if len(response) > maxKept {
+		s.out.out, s.out.body = nil, nil
+		late := time.AfterFunc(s.Timeout, func() { s.conn.Close() })
+		defer late.Stop()
+	}
+	_, err := s.stream.Write(response)
+	return err
 }
 
 // prepareToClose reports whether the current response is the last, and sets Connection: close only
@@ -160,7 +181,25 @@ type deadline struct {
 	until time.Time
 	begun bool // a request has begun, and must be complete by until
 	early bool // the read deadline is temporarily earlier than until; see socket_linux.go
+
+	forBody bool // until is the end of the wait for a body
 }
+
+// bodyPatience is how long a body may take after its header, before net/http takes over the wait.
+const bodyPatience = 100 * time.Millisecond
+
+// awaitBody starts the wait for a body unless it has begun, and reports whether that succeeded.
+func (d *deadline) awaitBody(now time.Time) bool {
+	if d.forBody {
+		return true
+	}
+	d.forBody, d.begun = true, true
+	d.until, d.early = now.Add(bodyPatience), false
+	return d.c.SetReadDeadline(d.until) == nil
+}
+
+// endRequest notes that a request is complete.
+func (d *deadline) endRequest() { d.begun, d.forBody = false, false }
 
 // restart clears the deadline after a TLS handshake, so that the first request gets the full timeout.
 func (d *deadline) restart() { d.until, d.begun = time.Time{}, false }

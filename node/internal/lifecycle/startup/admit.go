@@ -34,7 +34,7 @@ func (g *Gate) AwaitData(ctx context.Context, conn net.Conn, within time.Duratio
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(within, MaxWait))
 	defer cancel()
-	for ctx.Err() == nil && !g.stopping.Load() && !hasClosed(conn) {
+	for ctx.Err() == nil && !g.stopping.Load() && !HasClosed(conn) {
 		d := g.data.Load()
 		if d == nil || !d.IsLoading {
 			return true

@@ -19,13 +19,13 @@ func ConnOf(ctx context.Context) net.Conn {
 	return c
 }
 
-// hasClosed reports whether the peer has closed a connection, without reading from it. A context
+// HasClosed reports whether the peer has closed a connection, without reading from it. A context
 // cannot tell: the fast path and the Redis protocol have none, and net/http watches a connection
 // only after the request's body has been read.
-func hasClosed(c net.Conn) (closed bool) {
+func HasClosed(c net.Conn) (closed bool) {
 	switch c := c.(type) {
 	case interface{ NetConn() net.Conn }:
-		return hasClosed(c.NetConn())
+		return HasClosed(c.NetConn())
 	case syscall.Conn:
 		raw, err := c.SyscallConn()
 		if err == nil {
