@@ -34,7 +34,8 @@ var layers = map[string][]string{
 	"cmd/openclaw-edge/deploy":             {"node/...", "testnet/...", "alerts/...", "cmd/...", "persist/..."}, // it has only tests
 	"cmd/openclaw-edge/internal/impact":    {"crdt", "node/config"},
 	"cmd/openclaw-edge/internal/keyprobe":  {},
-	"cmd/openclaw-edge/internal/setup":     {"alerts", "node/api", "node/config", "node/tools", "persist/datafile"},
+	"cmd/openclaw-edge/internal/setup":     {"alerts", "cmd/openclaw-edge/internal/impact", "node/api", "node/config", "node/tools", "persist/datafile"},
+	"cmd/openclaw-edge/internal/testpage":  {"alerts"}, // for its test
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }
 

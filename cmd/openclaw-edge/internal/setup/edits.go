@@ -6,14 +6,16 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
 	"github.com/openclaw/edge/node/config"
 )
 
 // checkEdit keeps a config that would harm a running cluster from replacing the other copies. An
-// edit of all copies is deliberate.
+// edit of all copies is deliberate. It warns of a valid edit that customers will notice.
 func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	old, _, _ := config.Parse(c.File, []byte(g.Config)) // it was valid, but its secrets may be missing here
 	example, _, _ := config.Parse(c.File, []byte(exampleLimits))
+	isSample := old.LimitsVersion == 1 && reflect.DeepEqual(old.Limits, example.Limits) // its first edit usually precedes the first start
 	var harm string
 	switch {
 	case len(old.Limits) == 0: // in an encoding that Parse does not read
@@ -28,9 +30,14 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 		harm = fmt.Sprintf("gossip.voters is %d, but the cluster has %d nodes", c.Voters, len(g.Nodes))
 	case len(c.Join) < min(len(old.Join), len(g.Nodes)):
 		harm = fmt.Sprintf("gossip.join lists only %d of %d nodes", len(c.Join), len(g.Nodes))
-	case c.LimitsVersion > old.LimitsVersion || reflect.DeepEqual(c.Limits, old.Limits):
+	case reflect.DeepEqual(c.Limits, old.Limits) || c.LimitsVersion > old.LimitsVersion && isSample:
 		return nil
-	case old.LimitsVersion == 1 && reflect.DeepEqual(old.Limits, example.Limits): // the first edit usually precedes the first start
+	case c.LimitsVersion > old.LimitsVersion:
+		for _, w := range append(config.DataWarnings(old.Limits, c.Limits), impact.Warnings(old.Limits, c.Limits)...) {
+			g.warn("%s: %s", c.File, w)
+		}
+		return nil
+	case isSample:
 		g.warn("%s: the limits have changed; if the nodes already run, set version: 2, and run init again", c.File)
 		return nil
 	default:

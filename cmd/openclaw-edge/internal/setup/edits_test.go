@@ -2,6 +2,7 @@ package setup
 
 import (
 	"crypto/x509"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -43,6 +44,23 @@ func TestAReturningNodeBringsNoStaleFile(t *testing.T) {
 	warns(t)
 	contains(t, tree(t)["b/edge.yaml"], "capacity: 7")
 	contains(t, tree(t)["b/clients.pem"], "new")
+}
+
+func TestAnEditThatCustomersWillNoticeWarns(t *testing.T) {
+	create(t, Options{Nodes: three})
+	for i, c := range []struct {
+		old, next string
+		warnings  []string
+	}{
+		{"limits:", "limits:\n  - {name: monthly, capacity: 1000, window: month}", nil},
+		{"capacity: 1000,", "capacity: 2000,", nil},
+		{"capacity: 100 ", "capacity: 50 ", []string{"limit per-ip: capacity falls from 100 to 50"}},
+		{"name: monthly", "name: per-month", []string{"monthly"}},
+	} {
+		edit(t, "a/edge.yaml", fmt.Sprint("version: ", i+1), fmt.Sprint("version: ", i+2))
+		edit(t, "a/edge.yaml", c.old, c.next)
+		warns(t, c.warnings...)
+	}
 }
 
 func TestHarmfulEditsDoNotSpread(t *testing.T) {
