@@ -134,8 +134,7 @@ func (l *life) upgrade() {
 	l.Run("! " + rules)
 	loaded := "curl -fs monitor.example:9090/api/v1/rules | jq -c '[.data.groups[].rules[] | [.name, .query, .annotations]]'"
 	before := l.Run(loaded, "OpenClaw")
-	l.deploy(`rm production/monitoring/rules/compatibility.yml # as the changelog says
-		ssh monitor.example rm /etc/prometheus/rules/compatibility.yml`)
+	l.deploy("rm production/monitoring/rules/compatibility.yml # as the changelog says")
 	l.Run(rules)
 	l.Eventually(func() error {
 		if l.Run(loaded, "OpenClaw") == before {

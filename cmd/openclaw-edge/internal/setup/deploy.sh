@@ -74,6 +74,7 @@ echo "$digests" | while read -r digest file; do
 	[ "$(checksum <"./$file" | cut -c1-32)" = "$digest" ] || fail "$file has changed since the last run of openclaw-edge init; run that first"
 done
 nodes=$(without "$skipped" "$nodes")
+monitor=$(without "$skipped" "$monitor")
 removed=$(for host in $(without "$skipped" "$removed"); do cmp -s "./$host/install.sh" "./$host/.stopped" || echo "$host"; done)
 
 # One connection serves all commands on a machine, because a firewall may limit new ones, as
@@ -98,6 +99,14 @@ for host in $nodes; do
 	printf '== %s\n%s\n' "$host" "$said" >&2
 	failed="$failed $host"
 done
+for host in $monitor; do
+	if ! said=$(run "$host" check monitoring /etc/prometheus -r 2>&1); then
+		failed="$failed $host"
+	elif [ "$applies" ]; then
+		continue # the installation repeats its warnings
+	fi
+	[ -z "$said" ] || printf '== %s\n%s\n' "$host" "$said" >&2
+done
 [ -z "$failed" ] || fail "no machine was changed, because the check has failed on$failed. Correct that, and run it again"
 [ -z "$effect$unknown" ] || printf '== effect on the limits\n%s\n' "${effect:-$unknown}"
 [ "$applies" ] || exit 0
@@ -120,7 +129,7 @@ for host in $nodes; do
 		sleep 1
 	done
 done
-for host in $(without "$skipped" "$monitor"); do apply "$host" alerts monitoring /etc/prometheus -r; done
+for host in $monitor; do apply "$host" alerts monitoring /etc/prometheus -r; done
 for host in ${stops:+$removed}; do
 	apply "$host" stop
 	cp "./$host/install.sh" "./$host/.stopped"

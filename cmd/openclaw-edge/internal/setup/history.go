@@ -60,6 +60,13 @@ func (g *generator) monitoringFiles() []string {
 	return slices.Compact(names)
 }
 
+// deletedFiles returns the monitoring files that the directory has had, and no longer has.
+func (g *generator) deletedFiles(present []string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.History)), func(name string) bool {
+		return !strings.HasPrefix(name, monitoringDir+"/") || slices.Contains(present, name)
+	})
+}
+
 // beginHistory takes the files of a directory without a history for those that the machines have. A
 // secret that was rotated on the machines alone is then unknown, so install.sh does not replace it.
 func (g *generator) beginHistory() {

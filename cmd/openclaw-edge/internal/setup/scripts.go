@@ -17,7 +17,11 @@ const (
 
 var (
 	//go:embed install.sh
-	installScript string
+	installScript string // one of the next two follows it
+	//go:embed install_node.sh
+	nodeScript string
+	//go:embed install_monitor.sh
+	monitorScript string
 	//go:embed deploy.sh
 	deployScript string
 )
@@ -84,7 +88,7 @@ func (g *generator) scripts() error {
 		g.writeInstall(n.Host, nodeFiles(n, g.Config), !slices.Contains(g.Nodes, n))
 	}
 	monitoring := g.monitoringFiles()
-	g.writeInstall(monitoringDir, monitoring, false)
+	g.writeInstall(monitoringDir, append(g.deletedFiles(monitoring), monitoring...), false)
 	g.Removed = slices.DeleteFunc(slices.Concat(g.before.Removed, without(g.before.Nodes, g.Nodes)), func(n node) bool {
 		return indexOf(g.Nodes, n.Host) >= 0 || !g.awaitsStop(n)
 	})
@@ -128,7 +132,11 @@ func (g *generator) writeInstall(machine string, names []string, isRemoved bool)
 			add("REMAINING", value(g.dir.readText(n.file(environmentFile)), "OPENCLAW_NODE"))
 		}
 	}
-	g.dir.write(machine+"/"+installFile, fill(installScript, lists), private)
+	script := installScript + nodeScript
+	if machine == monitoringDir {
+		script = installScript + monitorScript
+	}
+	g.dir.write(machine+"/"+installFile, fill(script, lists), private)
 }
 
 // fill replaces each @NAME@ in a script by a word that has one line for each item.
