@@ -46,6 +46,7 @@ type flags struct {
 	Convert convertCmd `cmd:"" help:"Convert the config of another rate limiter."`
 	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
 	Webhook webhookCmd `cmd:"" help:"Test the receiver of usage webhooks."`
+	Alerts  alertsCmd  `cmd:"" help:"Test the path from Alertmanager to the person on call."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 
 	hasDefaultDataDir bool
@@ -199,6 +200,8 @@ func start(args []string) int {
 		_, err = stdout.Write(config.JSONSchema())
 	case *webhookTestCmd:
 		err = testWebhook(cmp.Or(c.File, program.Struct.(*flags).Config))
+	case *alertsTestCmd:
+		err = c.run()
 	case *versionCmd:
 		err = c.run()
 	default:

@@ -99,6 +99,7 @@ func TestTheChecklist(t *testing.T) {
 	}
 	f.awaitNodes(3)
 	f.Run(steps[verify], `"allowed":true`, "KV (primary) works", "Redis (fallback) works")
+	f.Run("openclaw-edge alerts test monitor.example:9093", "pagerduty: accepted", "slack #openclaw: accepted")
 	f.Run("curl -s --cacert production/ca.pem -w '%{http_code}' -X POST https://edge-2.example:8080/v1/take/load/a", "401")
 	f.connectClients()
 
