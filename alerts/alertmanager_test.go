@@ -17,11 +17,12 @@ func TestAlertsReachTheirReceivers(t *testing.T) {
 	amtool := tier.Tool(t, "amtool")
 	run(t, "1 templates", amtool, "check-config", configFile)
 	for labels, receivers := range map[string]string{
-		"alertname=OpenClawWatchdog severity=none":                                              "deadman",
-		"alertname=OpenClawNodeDown severity=warning node=edge-2":                               "tell",
-		"alertname=OpenClawClusterSplit severity=critical node=edge-2":                          "page",
-		"alertname=OpenClawTokenBucketRefillLow severity=critical failover=backup node=edge-2":  "failover-edge-2,page",
-		"alertname=OpenClawTokenBucketRefillLow severity=critical failover=backup node=unknown": "page",
+		"alertname=OpenClawWatchdog severity=none":                              "deadman",
+		"alertname=OpenClawNodeDown severity=warning node=edge-2":               "tell",
+		"alertname=OpenClawClusterSplit severity=critical node=edge-2":          "page",
+		"alertname=OpenClawTokenBucketRefillLow severity=critical node=edge-2":  "page",
+		"alertname=OpenClawFailover severity=none failover=backup node=edge-2":  "failover-edge-2",
+		"alertname=OpenClawFailover severity=none failover=backup node=unknown": "tell",
 	} {
 		args := []string{amtool, "config", "routes", "test", "--config.file", configFile, "--verify.receivers", receivers}
 		run(t, receivers, append(args, strings.Fields(labels)...)...)

@@ -52,7 +52,7 @@ func TestDrill(t *testing.T) {
 	d.must(d.net.Cut([]string{"edge-1"}, others))
 	d.must(d.net.Cut(others, []string{"edge-1"}))
 	began := time.Now()
-	d.told("failover-edge-1 OpenClawTokenBucketRefillLow firing", "page OpenClawTokenBucketRefillLow firing",
+	d.told("failover-edge-1 OpenClawFailover firing", "page OpenClawTokenBucketRefillLow firing",
 		"page OpenClawClusterSplit firing", "deadman OpenClawWatchdog firing")
 	t.Logf("fires after %v; promised: %v, from when the node notices", time.Since(began).Round(time.Millisecond), 2*time.Minute/monitoring.Speed)
 	d.eventually("edge-1 serves from its backup", func() bool { return d.backup("edge-1") })
@@ -77,6 +77,33 @@ func TestDrill(t *testing.T) {
 		if strings.Contains(s, "failover-edge-2") || strings.Contains(s, "MembersMissing") {
 			t.Errorf("told without need: %s", s)
 		}
+	}
+
+	// The person on call silences the page, by its name and by its incident.
+	for _, matcher := range []string{`"alertname", "value": "OpenClawTokenBucketRefillLow"`, `"job", "value": "edge"`} {
+		d.post(d.alertmanager+"/api/v2/silences", fmt.Sprintf(`{"matchers": [{"name": %s, "isRegex": false}], "createdBy": "on call", "comment": "known",
+			"startsAt": "2001-01-01T00:00:00Z", "endsAt": %q}`, matcher, time.Now().Add(time.Hour).Format(time.RFC3339)))
+	}
+	d.post(d.http["edge-3"]+"/-/refill?paused=true", "")
+	d.eventually("failover begins under a silence", func() bool { return d.backup("edge-3") })
+	d.post(d.http["edge-3"]+"/-/refill?paused=false", "")
+	d.eventually("failover ends under a silence", func() bool { return !d.backup("edge-3") })
+	if all := d.stack.Incidents(); len(all) != 1 {
+		t.Errorf("the silence has not held back the page: %+v", all)
+	}
+}
+
+// post sends JSON, with the operator token.
+func (d *drill) post(url, body string) {
+	d.t.Helper()
+	request, err := http.NewRequestWithContext(d.t.Context(), http.MethodPost, url, strings.NewReader(body))
+	d.must(err)
+	request.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + adminToken}}
+	response, err := http.DefaultClient.Do(request)
+	d.must(err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		d.t.Fatalf("%s: %s", url, response.Status)
 	}
 }
 

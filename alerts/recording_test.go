@@ -34,7 +34,8 @@ limits:
   - {name: per-ip, key: ip, capacity: 300, refill_rate: 30}
   - {name: login, key: ip, capacity: 5, refill_rate: 5/m, strict: true}
   - {name: trap, key: ip, capacity: 1, refill_rate: 1/h, count_when: {path: /wp-login.php}}
-groups: {site: [per-ip, trap]}`
+  - {name: search, key: ip, capacity: 2, refill_rate: 1/m, when: {path: /search}}
+groups: {site: [per-ip, trap, search]}`
 )
 
 // The nodes of a recording. Partitions cut off the first.
@@ -66,6 +67,8 @@ type stage struct {
 	isPartitioned bool
 	isBehindCDN   bool // all visitors come from the scanner's address
 	hasScanner    bool
+	hasFlood      bool   // one client sends most requests, and is denied
+	calls         string // the limit that callers name
 	kv            *kv.Server
 	redis         faultyStore
 
@@ -113,8 +116,8 @@ func (s *stage) must(err error) {
 }
 
 // record plays a fault after faultAt.
-func record(t *testing.T, voters int, fault func(*stage)) []moment {
-	s := &stage{t: t, processes: make([]nodeProcess, voters)}
+func record(t *testing.T, names []string, fault func(*stage)) []moment {
+	s := &stage{t: t, calls: "site", processes: make([]nodeProcess, len(names))}
 	file, _, err := config.Parse("", []byte(recordedConfig))
 	s.must(err)
 	synctest.Test(t, func(t *testing.T) {
@@ -124,7 +127,7 @@ func record(t *testing.T, voters int, fault func(*stage)) []moment {
 		s.Cluster = sim.New(sim.Config{Seed: 1, Dir: nodetest.Disk(t), Limits: file.Limits, Tune: s.tune})
 		defer func() { s.must(s.Close()) }()
 		s.Net.Default(memnet.Link{Delay: 40 * time.Millisecond})
-		for _, name := range nodeNames[:voters] {
+		for _, name := range names {
 			region, _, _ := strings.Cut(name, "-")
 			s.AddNamed(name, region)
 		}
@@ -132,7 +135,7 @@ func record(t *testing.T, voters int, fault func(*stage)) []moment {
 		time.Sleep(recordEvery)
 		s.began = time.Now()
 		for i, m := range s.Machines {
-			m.Node.Membership().SetVoters(voters)
+			m.Node.Membership().SetVoters(len(names))
 			s.attach(i)
 		}
 		s.pass(faultAt)
@@ -172,9 +175,17 @@ func (s *stage) start(i int) {
 
 // partition cuts off eu for a while.
 func (s *stage) partition(d time.Duration) {
+	s.cutOff()
+	s.pass(d)
+	s.heal()
+}
+
+func (s *stage) cutOff() {
 	s.Cut(s.Machines[:us], s.Machines[us:])
 	s.isPartitioned = true
-	s.pass(d)
+}
+
+func (s *stage) heal() {
 	s.HealAll()
 	s.isPartitioned = false
 }
@@ -202,6 +213,9 @@ func (s *stage) pass(d time.Duration) {
 			if s.hasScanner {
 				s.visit(i, scanner, "/wp-login.php")
 			}
+			for n := 0; s.hasFlood && n < 12; n++ {
+				s.visit(i, "203.0.113.8", "/search")
+			}
 		}
 		time.Sleep(time.Second)
 	}
@@ -211,12 +225,12 @@ func (s *stage) visit(i int, from, path string) {
 	if isReady, _ := s.Machines[i].Node.Ready(); !isReady {
 		return
 	}
-	r, w := httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://127.0.0.1/v1/check/site", nil), httptest.NewRecorder()
+	r, w := httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://127.0.0.1/v1/check/"+s.calls, nil), httptest.NewRecorder()
 	r.RemoteAddr = "127.0.0.1:50000"
 	r.Header.Set("X-Forwarded-For", from)
 	r.Header.Set("X-Forwarded-Uri", path)
 	s.processes[i].api.ServeHTTP(w, r)
-	if w.Code != http.StatusOK && w.Code != http.StatusTooManyRequests {
+	if s.calls == "site" && w.Code != http.StatusOK && w.Code != http.StatusTooManyRequests {
 		s.t.Fatalf("%d %s", w.Code, w.Body)
 	}
 }

@@ -29,6 +29,7 @@ type situation struct {
 	fault     func(*stage)
 	incidents map[view][]message // exactly these; nil: none, and the view makes no difference
 	warning   message            // besides any others; without one and without incidents, nothing may fire
+	mayWarn   bool               // any warnings may fire
 	resolves  bool
 	isBrief   bool // it recurs each minute, so scrapes at that interval may never see it
 	escalates bool // the warning must last until the first incident
@@ -241,8 +242,8 @@ func TestRecordedSituations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := situations[name]
-			moments := record(t, cmp.Or(s.voters, 3), s.fault)
-			for v, view := range []view{everyNode, majorityOnly, minorityOnly}[:max(1, len(s.incidents))] {
+			moments := record(t, nodeNames[:cmp.Or(s.voters, 3)], s.fault)
+			for v, view := range views[:max(1, len(s.incidents))] {
 				all := variantsOf(view)
 				for i, variant := range all {
 					if isSample && i != (n+3*v+int(seed)-1)%len(all) {
@@ -257,7 +258,8 @@ func TestRecordedSituations(t *testing.T) {
 	}
 }
 
-func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
+// check returns the incidents.
+func (s *situation) check(t *testing.T, v variant, firing [][]alert) []*notification {
 	for _, a := range slices.Concat(firing...) {
 		if v.isOperator && a.Labels["namespace"] != "limits" {
 			t.Errorf("an alert lacks the namespace: %v", a.Labels)
@@ -270,7 +272,7 @@ func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
 			t.Logf("%s from %v to %v: %s", all[i].receiver, all[i].sent, all[i].ended, title(t, "firing", all[i].first))
 		}
 	}()
-	if want == nil && s.warning == (message{}) && len(all) > 0 {
+	if want == nil && s.warning == (message{}) && !s.mayWarn && len(all) > 0 {
 		t.Error("nobody should be notified")
 	}
 	isWarning := func(n *notification) bool { return n.receiver == "tell" && s.warning.matches(t, v, n) }
@@ -279,7 +281,7 @@ func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
 	}
 	incidents := slices.DeleteFunc(slices.Clone(all), func(n *notification) bool { return n.receiver != "page" })
 	if s.isBrief && v.interval == minute && len(incidents) == 0 {
-		return
+		return nil
 	}
 	if !slices.EqualFunc(want, incidents, func(m message, n *notification) bool { return m.matches(t, v, n) }) {
 		t.Fatalf("want the incidents %v", want)
@@ -288,15 +290,22 @@ func (s *situation) check(t *testing.T, v variant, firing [][]alert) {
 		t.Error("the warning resolves before the incident begins")
 	}
 	s.checkResolutions(t, incidents)
+	return incidents
 }
 
 func (s *situation) checkResolutions(t *testing.T, incidents []*notification) {
 	for _, n := range incidents {
 		opened, resolved := subject(t, "firing", n.first), subject(t, "resolved", n.latest)
-		if s.resolves != (n.ended != 0) || s.resolves && resolved != opened {
+		if s.resolves != (n.ended != 0) || s.resolves && withoutDetails(resolved) != withoutDetails(opened) {
 			t.Errorf("%q ends at %v as %q", opened, n.ended, resolved)
 		}
 	}
+}
+
+// withoutDetails removes the node and the age from the title of an incident about snapshots, which
+// are those of the latest notification.
+func withoutDetails(title string) string {
+	return regexp.MustCompile(`^(The last snapshot) of .*`).ReplaceAllString(title, "$1")
 }
 
 func (m message) String() string { return fmt.Sprintf("%q after %v to %v", m.title, m.after, m.within) }

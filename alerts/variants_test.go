@@ -28,12 +28,16 @@ const (
 	minorityOnly view = "inside"
 )
 
+var views = []view{everyNode, majorityOnly, minorityOnly}
+
 // variant is one way to scrape a cluster.
 type variant struct {
 	view       view
 	interval   time.Duration
 	missesOne  bool
 	isOperator bool // targets have the labels of the Prometheus Operator, and a new address after each start
+
+	renamedAt time.Duration // when the job gets another name, since the recording began; 0 for never
 }
 
 func (v variant) String() string {
@@ -43,9 +47,9 @@ func (v variant) String() string {
 func variantsOf(view view) (all []variant) {
 	for _, isOperator := range []bool{true, false} {
 		for _, interval := range []time.Duration{15 * time.Second, 30 * time.Second} {
-			all = append(all, variant{view, interval, true, isOperator}, variant{view, interval, false, isOperator})
+			all = append(all, variant{view, interval, true, isOperator, 0}, variant{view, interval, false, isOperator, 0})
 		}
-		all = append(all, variant{view, time.Minute, false, isOperator})
+		all = append(all, variant{view, time.Minute, false, isOperator, 0})
 	}
 	return all
 }
@@ -87,6 +91,9 @@ func (v variant) series(moments []moment, random *rand.Rand, used map[string]boo
 				values[series][3*i+1] = "stale"
 			}
 			last = v.scrape(&moments[i], node, v.missesOne && node == missedNode && i/step == missedAt, used)
+			if time.Duration(i)*recordEvery < v.renamedAt {
+				last = underFormerJob(last)
+			}
 			for series, value := range last {
 				if values[series] == nil {
 					values[series] = slices.Repeat([]string{"_"}, 3*len(moments))
@@ -99,6 +106,14 @@ func (v variant) series(moments []moment, random *rand.Rand, used map[string]boo
 		all = append(all, labels{"series": series, "values": strings.Join(samples, " ")})
 	}
 	return all
+}
+
+func underFormerJob(samples map[string]float64) map[string]float64 {
+	renamed := map[string]float64{}
+	for series, value := range samples {
+		renamed[strings.Replace(series, `job="edge"`, `job="former"`, 1)] = value
+	}
+	return renamed
 }
 
 type alert struct {

@@ -5,7 +5,7 @@
 #
 #   Alert                      Receiver     Destination
 #   OpenClawWatchdog           deadman      a dead man's switch, which pages when notifications stop
-#   failover=backup, node=N    failover-N   POST /-/failover on node N; the routes below also apply
+#   OpenClawFailover, node=N   failover-N   POST /-/failover on node N
 #   severity=critical          page         PagerDuty, Slack and email
 #   everything else            tell         Slack
 #

@@ -1,6 +1,7 @@
 # Token bucket alerts: low refill, denied requests, overflow buckets, and Envoy requests that nothing limits.
 #
 # The annotation "promised" is the longest delay before an alert fires, from when Prometheus first sees the problem.
+# A restart hides most problems for a few minutes, so the alerts that page have keep_firing_for.
 groups:
   - name: openclaw-buckets
     interval: 15s
@@ -16,12 +17,31 @@ groups:
         for: 1m
         labels:
           severity: critical
-          failover: backup
         annotations:
           summary: "Refill of limit {{ $labels.bucket }} is critically low on {{ $labels.node }}"
           description: "Node {{ $labels.node }} ({{ $labels.instance }}, region {{ $labels.region }}) is refilling limit {{ $labels.bucket }} at {{ printf \"%.3g\" $value }} tokens per second, less than 20% of the configured rate. It cannot reach a majority of the cluster, or refill has stopped."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
+
+      # Switches failover, and notifies nobody. It has neither the name nor the labels by which a page is silenced, because
+      # a silence holds back webhooks too. A node forgets its failover when it restarts, so "started" then makes a new alert.
+      - alert: OpenClawFailover
+        expr: |
+          count_values by (namespace, node, failover_cluster) ("started", label_replace(
+            (last_over_time(process_start_time_seconds[1m]) or on (job, instance) 0 * openclaw:node:info_with_namespace)
+              * on (job, instance) group_left (node, edge_cluster) openclaw:node:info_with_namespace
+              and on (job, instance) ALERTS{alertname="OpenClawTokenBucketRefillLow",alertstate="firing"},
+            "failover_cluster", "$1", "edge_cluster", "(.*)"
+          ))
+        for: 0s
+        labels:
+          severity: none
+          failover: backup
+        annotations:
+          summary: "{{ $labels.node }} should use its backup buckets"
+          description: "Refill is low on node {{ $labels.node }} of cluster {{ $labels.failover_cluster }}. This alert is meant for that node's failover webhook. If it reaches a person, Alertmanager has no route to the node."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawfailover
 
       # Evaluated per instance, because a cluster-wide ratio would hide one failing node behind busy ones.
       # The floor of 0.1 per second ignores a few denials during low traffic. Requests of banned clients count only

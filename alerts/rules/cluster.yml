@@ -27,6 +27,7 @@ groups:
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 1m
+        keep_firing_for: 3m
         labels:
           severity: critical
         annotations:
@@ -40,6 +41,7 @@ groups:
           (min_over_time(openclaw_load_stalled[1m]) == 1)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
@@ -48,13 +50,22 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawloadstalled
 
+      # Present for each job and cluster of which another job has scraped a node later, as after a job was renamed.
+      # Of several jobs for the same nodes, the last one to see any of them is never in it.
+      - record: openclaw:job:superseded
+        expr: |
+          max by (job, cluster) (
+            max by (instance, node, cluster) (last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
+              + on (instance, node, cluster) group_right () 0 * last_over_time(openclaw:node:seen_seconds_with_namespace[1d])
+          ) > max by (job, cluster) (last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
+
       # Fires if no node is scraped at all, or none of a cluster that had nodes in the last 24 hours. A target counts
       # only for its newest cluster, so renaming a cluster does not fire it.
       - alert: OpenClawAbsent
         expr: |
           group by (job, namespace, edge_cluster) (label_replace(
             topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds_with_namespace[1d]))
-              unless on (job, cluster) last_over_time(openclaw_build_info[1m]),
+              unless on (job, cluster) (last_over_time(openclaw_build_info[1m]) or openclaw:job:superseded),
             "edge_cluster", "$1", "cluster", "(.*)"
           ))
             or on ()
@@ -332,7 +343,7 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificatenotrenewed
 
       # Rule failures are visible only if Prometheus scrapes itself. The last clause matches an exporter that ran
-      # in the last 24 hours but has not polled for a minute: it is down, stuck, or missing from service discovery.
+      # in the last 24 hours but has not polled for a minute, under any job: it is down, stuck, or missing from service discovery.
       - alert: OpenClawMonitoringFailing
         expr: |
           increase(prometheus_rule_evaluation_failures_total{rule_group=~".*;openclaw-.*"}[5m]) > 0
@@ -340,7 +351,10 @@ groups:
           increase(prometheus_rule_group_iterations_missed_total{rule_group=~".*;openclaw-.*"}[5m]) > 2
             or
           group by (job, namespace) (last_over_time(openclaw_exporter_nodes[1d]))
-            unless on (job) time() - max_over_time(openclaw_exporter_last_poll_timestamp_seconds[1m]) < 60
+            unless on (job) (
+              last_over_time(openclaw_exporter_nodes[1d])
+                and on (instance) time() - max_over_time(openclaw_exporter_last_poll_timestamp_seconds[1m]) < 60
+            )
         for: 1m
         labels:
           severity: warning

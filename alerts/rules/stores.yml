@@ -71,6 +71,7 @@ groups:
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 2m
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
@@ -117,6 +118,7 @@ groups:
           (max_over_time(openclaw_journal_healthy[1m]) == 0)
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 1m
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:

@@ -10,6 +10,7 @@ groups:
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 1m
+        keep_firing_for: 3m
         labels:
           severity: critical
         annotations:
@@ -25,6 +26,7 @@ groups:
             * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 1m
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:
@@ -43,6 +45,7 @@ groups:
           ) * on (job, instance) group_left (node, region, edge_cluster, namespace) openclaw:node:info_with_namespace
             unless on (job, instance) openclaw:node:loading
         for: 2m
+        keep_firing_for: 3m
         labels:
           severity: critical
         annotations:
@@ -89,6 +92,7 @@ groups:
             rate(openclaw_strict_no_room_total[3m]) > 0
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
         for: 4m
+        keep_firing_for: 4m
         labels:
           severity: critical
         annotations:

@@ -36,8 +36,8 @@ tests:
         expr: *low
         eval_time: 7m20s
         exp_samples:
-          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",bucket="low",severity="critical",failover="backup"}', value: 1}
-          - {labels: '{job="edge",instance="n3",node="edge-3",region="ap",bucket="low",severity="critical",failover="backup"}', value: 1}
+          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",bucket="low",severity="critical"}', value: 1}
+          - {labels: '{job="edge",instance="n3",node="edge-3",region="ap",bucket="low",severity="critical"}', value: 1}
       - {<<: *fires, eval_time: 15m30s}
       - {<<: *silent, eval_time: 21m30s} # 20m: well again
       - expr: openclaw:bucket:refill_ratio{bucket="near"}
@@ -47,7 +47,7 @@ tests:
       - eval_time: 19m
         alertname: OpenClawTokenBucketRefillLow
         exp_alerts:
-          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: low, severity: critical, failover: backup}
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: low, severity: critical}
             exp_annotations:
               summary: "Refill of limit low is critically low on edge-1"
               description: "Node edge-1 (n1, region eu) is refilling limit low at 1.5 tokens per second, less than 20% of the configured rate. It cannot reach a majority of the cluster, or refill has stopped."

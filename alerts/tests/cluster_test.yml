@@ -218,16 +218,16 @@ tests:
       - {series: 'prometheus_rule_group_iterations_missed_total{job="prometheus",instance="p",rule_group="/etc/r.yml;openclaw-stores"}', values: '0x19 1 2 2.8x100'}
       - {series: 'prometheus_rule_group_iterations_missed_total{job="prometheus",instance="p",rule_group="/etc/r.yml;openclaw-cluster"}', values: '0x19 1.5x100'}
       - {series: 'prometheus_rule_group_iterations_missed_total{job="prometheus",instance="p",rule_group="/etc/r.yml;other"}', values: '0+1x100'}
-      - {series: 'openclaw_exporter_nodes{job="died",instance="x"}', values: '3x19 stale'}
-      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="died",instance="x"}', values: '0+15x19 stale'}
-      - {series: 'openclaw_exporter_nodes{job="stuck",instance="x"}', values: '3x120'}
-      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="stuck",instance="x"}', values: '0+15x19 285x100'}
-      - {series: 'openclaw_exporter_nodes{job="twin",instance="x"}', values: '3x19 stale'}
-      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="twin",instance="x"}', values: '0+15x19 stale'}
+      - {series: 'openclaw_exporter_nodes{job="died",instance="died-1"}', values: '3x19 stale'}
+      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="died",instance="died-1"}', values: '0+15x19 stale'}
+      - {series: 'openclaw_exporter_nodes{job="stuck",instance="stuck-1"}', values: '3x120'}
+      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="stuck",instance="stuck-1"}', values: '0+15x19 285x100'}
+      - {series: 'openclaw_exporter_nodes{job="twin",instance="twin-1"}', values: '3x19 stale'}
+      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="twin",instance="twin-1"}', values: '0+15x19 stale'}
       - {series: 'openclaw_exporter_nodes{job="twin",instance="y"}', values: '3x120'}
       - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="twin",instance="y"}', values: '-45+15x120'} # asks rarely
-      - {series: 'openclaw_exporter_nodes{job="fail",instance="x"}', values: '3x30 stale stale stale 3x86'}
-      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="fail",instance="x"}', values: '0+15x30 stale stale stale 510+15x86'}
+      - {series: 'openclaw_exporter_nodes{job="fail",instance="fail-1"}', values: '3x30 stale stale stale 3x86'}
+      - {series: 'openclaw_exporter_last_poll_timestamp_seconds{job="fail",instance="fail-1"}', values: '0+15x30 stale stale stale 510+15x86'}
     promql_expr_test:
       - {expr: &fails 'group by (job, rule_group) (ALERTS{alertname="OpenClawMonitoringFailing",alertstate="firing"})', eval_time: 5m35s}
       - expr: *fails
@@ -416,7 +416,8 @@ tests:
       - {expr: &notready 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawNotReady",alertstate="firing"})', eval_time: 6m35s}
       - {expr: *notready, eval_time: 7m5s, exp_samples: &notready1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *notready, eval_time: 8m5s, exp_samples: *notready1}
-      - {expr: *notready, eval_time: 10m20s}
+      - {expr: *notready, eval_time: 12m20s, exp_samples: *notready1}
+      - {expr: *notready, eval_time: 13m20s}
 
   - name: a member stops and does not return
     interval: 15s

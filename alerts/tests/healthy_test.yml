@@ -4,12 +4,13 @@
 rule_files:
   - ../rules/recording.yml
   - ../rules/buckets.yml
+  - ../rules/callers.yml
   - ../rules/cluster.yml
   - ../rules/stores.yml
   - ../rules/data.yml
   - ../rules/strict.yml
   - ../rules/majority.yml
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data, openclaw-strict, openclaw-majority] # as they are evaluated in any order otherwise
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-callers, openclaw-cluster, openclaw-stores, openclaw-data, openclaw-strict, openclaw-majority] # as they are evaluated in any order otherwise
 evaluation_interval: 15s
 
 tests:

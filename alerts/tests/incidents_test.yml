@@ -252,7 +252,7 @@ tests:
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x19 stale'}
       - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="b"}', values: '1x19 stale'}
       - {series: 'openclaw_build_info{job="edge",instance="m1",node="edge-1",region="eu",cluster="c"}', values: '_x20 1x20'}
-      - {series: 'openclaw_build_info{job="other",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
+      - {series: 'openclaw_build_info{job="other",instance="o1",node="edge-1",region="eu",cluster="a"}', values: '1x40'}
     promql_expr_test:
       - {expr: *ever, eval_time: 8m, exp_samples: [{labels: '{alertname="OpenClawAbsent",job="edge",edge_cluster="a",severity="critical"}', value: 1}]}
 

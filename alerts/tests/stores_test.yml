@@ -102,7 +102,8 @@ tests:
       - {expr: &journal 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawJournalFailing",alertstate="firing"})', eval_time: 6m35s}
       - {expr: *journal, eval_time: 7m5s, exp_samples: &journal1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *journal, eval_time: 8m5s, exp_samples: *journal1}
-      - {expr: *journal, eval_time: 10m20s}
+      - {expr: *journal, eval_time: 13m20s, exp_samples: *journal1}
+      - {expr: *journal, eval_time: 14m20s}
 
   - name: an old scrape is not an old snapshot
     interval: 1m

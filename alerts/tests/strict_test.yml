@@ -20,7 +20,8 @@ tests:
         eval_time: 7m5s
         exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]
       - {<<: *denying, eval_time: 8m5s}
-      - {expr: *unavailable, eval_time: 10m20s}
+      - {<<: *denying, eval_time: 12m20s}
+      - {expr: *unavailable, eval_time: 13m20s}
     alert_rule_test:
       - eval_time: 7m30s
         alertname: OpenClawStrictUnavailable
@@ -76,7 +77,8 @@ tests:
       - {expr: &waiting 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictWaitingForData",alertstate="firing"})', eval_time: 6m35s}
       - {expr: *waiting, eval_time: 7m5s, exp_samples: &waiting1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *waiting, eval_time: 8m5s, exp_samples: *waiting1}
-      - {expr: *waiting, eval_time: 10m20s}
+      - {expr: *waiting, eval_time: 13m20s, exp_samples: *waiting1}
+      - {expr: *waiting, eval_time: 14m20s}
       - {expr: *unavailable, eval_time: 8m5s, exp_samples: [{labels: '{job="edge",instance="n2",node="edge-2",region="us",severity="critical"}', value: 1}]}
 
   - name: a strict limit is full
@@ -98,8 +100,8 @@ tests:
         exp_samples:
           - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",bucket="offer",severity="critical"}', value: 1}
           - &login {labels: '{job="edge",instance="n2",node="edge-2",region="us",bucket="login",severity="critical"}', value: 1}
-      - {expr: *full, eval_time: 15m20s, exp_samples: [*login]}
-      - {expr: *full, eval_time: 20m20s}
+      - {expr: *full, eval_time: 19m20s, exp_samples: [*login]}
+      - {expr: *full, eval_time: 24m20s}
 
   - name: a limit that would deny new keys is nearly full
     interval: 15s
@@ -139,7 +141,8 @@ tests:
       - {expr: *undecided, eval_time: 7m50s, exp_samples: &undecided1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
       - {expr: *undecided, eval_time: 8m5s, exp_samples: *undecided1}
       - {expr: *undecided, eval_time: 14m5s, exp_samples: *undecided1}
-      - {expr: *undecided, eval_time: 15m50s}
+      - {expr: *undecided, eval_time: 17m50s, exp_samples: *undecided1}
+      - {expr: *undecided, eval_time: 18m50s}
 
   - name: a disk is slow
     interval: 15s

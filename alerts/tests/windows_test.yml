@@ -15,7 +15,7 @@ tests:
       - {series: 'openclaw_tls_certificate_expiry_timestamp_seconds{job="edge",instance="n1"}', values: '150000x8 stale'}
       - {series: 'openclaw_tls_certificate_lifetime_seconds{job="edge",instance="n1"}', values: '604800x8 stale'}
       - {series: 'process_start_time_seconds{job="edge",instance="n1"}', values: '0x8 stale'}
-      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n1"}', values: '1x8 stale'}
+      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n1"}', values: '_x5 1x3 stale'} # too late to keep firing
       - {series: 'openclaw_reconcile_interval_seconds{job="edge",instance="n1"}', values: '1x8 stale'}
       - {series: 'openclaw_data_dropped_total{job="edge",instance="n1"}', values: '1x8 stale'}
       - {series: 'openclaw_store_healthy{job="edge",instance="n1",store="redis"}', values: '0x8 stale'}
@@ -24,7 +24,7 @@ tests:
       - {series: 'openclaw_gossip_frames_received_total{job="edge",instance="n1",peer="edge-2"}', values: '0 1 2x11'}
       - {series: 'openclaw_replication_lag_seconds{job="edge",instance="n1",peer="edge-2"}', values: '0x8 stale'}
       # A rate needs one more sample.
-      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n1",result="undecided"}', values: '0+9x9 stale'}
+      - {series: 'openclaw_strict_request_duration_seconds_count{job="edge",instance="n1",result="undecided"}', values: '_x4 0+9x5 stale'}
       - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",cluster="a"}', values: '1x13'}
       - {series: 'openclaw_ready{job="edge",instance="n2"}', values: '1x13'}
       - {series: 'openclaw_cluster_spare_voters{job="edge",instance="n2"}', values: '0x8 stale'}

@@ -91,6 +91,9 @@ func (c *Cluster) Crash(m *Machine) error {
 	return nil
 }
 
+// Wipe gives a machine that is not running an empty disk.
+func (m *Machine) Wipe() { m.dir = "" }
+
 // bury drops the crashed nodes whose goroutines have ended, and deletes their data directories.
 func (m *Machine) bury() {
 	m.zombies = slices.DeleteFunc(m.zombies, func(z zombie) bool {

@@ -58,7 +58,7 @@ func (n *Node) memberFacts() *findings.State {
 			LagMS: milliseconds(reportedLag(m)), RTTMS: milliseconds(m.RTT), ClockSkewMS: milliseconds(m.Skew), Version: m.Version, Syncing: m.IsSyncing,
 		}
 		s.Members = append(s.Members, findings.Member{
-			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node),
+			Member: member, Linked: a.HasLinkTo(m.Node), NeverReached: m.ProvenAt.IsZero(), Replaced: a.IsReplaced(m.Node), Demoted: a.IsDemoted(m.Node),
 			Memory: parseMemoryMetadata(n.gossip.Metadata(*m)), Revision: parseRevisionMetadata(n.gossip.Metadata(*m)),
 		})
 	}
@@ -92,11 +92,16 @@ func (n *Node) facts() *findings.State {
 			s.Broken = append(s.Broken, findings.Link{From: h.Node, To: to, Fault: findings.NoUDP})
 		}
 	}
+	handedOver := map[string]bool{}
+	for _, m := range n.gossip.View().Members {
+		handedOver[m.Node] = n.storage.HasHandedOver(m)
+	}
 	health := n.strict.Health()
 	for i := range s.Members {
 		m := &s.Members[i]
 		h := health[m.Node]
 		m.Disk = h.Disk
+		m.HandedOver = handedOver[m.Node]
 		m.InLog, m.NoLog = h.Votes, h.LacksLog
 		for _, to := range slices.Sorted(maps.Keys(h.Streams)) {
 			s.Broken = append(s.Broken, findings.Link{From: m.Node, To: to, Fault: linkFaults[h.Streams[to]]})

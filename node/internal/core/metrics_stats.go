@@ -51,8 +51,9 @@ var (
 	descBackups  = desc("failover_backup_limits", "Number of limits that have a backup. Failover has no effect if it is 0.")
 	descDisk     = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
-	descRejected = desc("callers_rejected", "1 while this node has the finding callers_rejected for the cause, otherwise 0.", "cause")
-	descRestart  = desc("config_restart_pending", "1 if the config file has changes that need a restart. The finding restart_pending names them.")
+	descRejected   = desc("callers_rejected", "1 while this node has the finding callers_rejected for the cause, otherwise 0.", "cause")
+	descRejections = desc("callers_rejections_total", "Requests and connections that this node has rejected because the caller's configuration does not match its own, by cause.", "cause")
+	descRestart    = desc("config_restart_pending", "1 if the config file has changes that need a restart. The finding restart_pending names them.")
 
 	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them. Non-voting and stopped members are not counted.", "state")
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed. Non-voting members are not counted.")
@@ -60,7 +61,7 @@ var (
 	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
 	descSpare    = desc("cluster_spare_voters", "How many more voters may fail before the majority is lost. Negative if this node has no majority, or no leader for its strict limits. Not exported by non-voting members.")
 	descImpaired = desc("cluster_impaired_voters", "Voters that are unreachable or lacking from gossip.voters, have a failing disk, or do not get the log of strict limits. One of two voters with a broken link counts too. Not exported by non-voting members.")
-	descRegion   = desc("cluster_region_unreachable", "1 if this node reaches no voter of the region, not even through other nodes, unless they have all stopped cleanly. Not exported by non-voting members.", "peer_region")
+	descRegion   = desc("cluster_region_unreachable", "1 if this node reaches no voter of the region, not even through other nodes, unless they have all stopped cleanly. A member that has lost its vote counts until it is replaced or removed, or gossip.voters is lowered. Not exported by non-voting members.", "peer_region")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")
@@ -142,6 +143,10 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descRejected, truthValue(facts.Rejected.Token), "token")
 	gauge(descRejected, truthValue(facts.Rejected.UnknownLimit), "unknown_limit")
 	gauge(descRejected, truthValue(facts.Rejected.TLS.Cause != ""), "tls")
+	rejections := c.node.Limiter.Rejections().Totals()
+	counter(descRejections, float64(rejections.Token), "token")
+	counter(descRejections, float64(rejections.UnknownLimit), "unknown_limit")
+	counter(descRejections, float64(rejections.TLS), "tls")
 	gauge(descRestart, truthValue(len(facts.NeedRestart) > 0))
 	c.node.collectMemory(facts.Shortage, gauge)
 	if impaired, spare, ok := findings.Voters(facts); ok {

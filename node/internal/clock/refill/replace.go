@@ -256,6 +256,12 @@ func (a *Authority) IsReplaced(node string) bool {
 	return i >= 0 && a.replaced.Has(i)
 }
 
+// IsDemoted reports whether a member has lost its vote without a successor.
+func (a *Authority) IsDemoted(node string) bool {
+	i := a.index(node)
+	return i >= 0 && a.demoted.Has(i)
+}
+
 // Absent is the number of unreachable members that are replaced or non-voters. Nothing waits for them.
 func (a *Authority) Absent() int { return a.absent.len() }
 

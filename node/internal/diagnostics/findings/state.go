@@ -92,6 +92,8 @@ type Member struct {
 	Linked       bool // this node reaches it, or reaches a node that does
 	NeverReached bool // its present run has never responded to this one
 	Replaced     bool // it has lost its vote
+	Demoted      bool // it has lost its vote, and no successor has taken it
+	HandedOver   bool // it has stopped cleanly; unlike Stopped, this outlasts a restart of this node
 	InLog        bool // it is a voter of the Raft log of strict limits
 
 	Memory   Memory

@@ -115,13 +115,16 @@ func (s *State) outage() finding {
 }
 
 // UnreachableRegions reports for each region with voters whether they are all gone, and at least
-// one without a clean stop. A voter that is reached through another node is not gone.
+// one without a clean stop. A voter that is reached through another node is not gone. A demoted
+// member counts as a voter, unless gossip.voters says that the cluster does without it.
 func UnreachableRegions(s *State) map[string]bool {
+	hasVacancy := s.WantedVoters == 0 || len(s.where(func(m *Member) bool { return m.Voter })) < s.WantedVoters
 	unreachable, reached := map[string]bool{}, map[string]bool{}
 	for i := range s.Members {
-		if m := &s.Members[i]; m.Voter {
+		if m := &s.Members[i]; m.Voter || m.Demoted && hasVacancy {
+			hasStopped := m.Stopped || m.HandedOver
 			reached[m.Region] = reached[m.Region] || m.Linked
-			unreachable[m.Region] = (unreachable[m.Region] || !m.Stopped) && !reached[m.Region]
+			unreachable[m.Region] = (unreachable[m.Region] || !hasStopped) && !reached[m.Region]
 		}
 	}
 	return unreachable

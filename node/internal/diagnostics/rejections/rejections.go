@@ -34,6 +34,9 @@ type Causes struct {
 	TLS          TLSCaller // one of the callers that fail at TLS, or the zero value
 }
 
+// Totals counts the rejections since the start, by cause.
+type Totals struct{ Token, UnknownLimit, TLS uint64 }
+
 // TLSCaller is a caller that fails at TLS.
 type TLSCaller struct{ Cause, Address string }
 
@@ -67,6 +70,7 @@ type Monitor struct {
 	example                  TLSCaller
 	exampleAge               int // seconds since it last failed
 	causes                   Causes
+	totals                   Totals
 }
 
 // BadToken records a request with a missing or wrong API token.
@@ -74,6 +78,7 @@ func (m *Monitor) BadToken() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.tokens[m.now]++
+	m.totals.Token++
 }
 
 // UnknownLimit records a request for a limit that does not exist.
@@ -81,6 +86,7 @@ func (m *Monitor) UnknownLimit(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.unknown[m.now]++
+	m.totals.UnknownLimit++
 	switch {
 	case name == m.name:
 		m.lead = min(m.lead+1, 2*minCount)
@@ -96,6 +102,7 @@ func (m *Monitor) FailedTLS(caller TLSCaller) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.tls[m.now]++
+	m.totals.TLS++
 	if m.example == (TLSCaller{}) || m.example == caller || m.exampleAge >= exampleLasts {
 		m.example, m.exampleAge = caller, 0
 	}
@@ -146,4 +153,11 @@ func (m *Monitor) Causes() Causes {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.causes
+}
+
+// Totals returns the number of rejections so far.
+func (m *Monitor) Totals() Totals {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.totals
 }

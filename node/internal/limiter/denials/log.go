@@ -36,6 +36,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-tick.C:
 		}
 		s.followMembers()
+		s.cfg.Table.countSpread()
 		before := dropped
 		dropped = s.cfg.Table.dropped.Load()
 		due := s.sweep(time.Now(), stopping)

@@ -14,6 +14,10 @@ var descDenials = prometheus.NewDesc("openclaw_denials_total",
 	"Requests that this node has denied, each counted once, by the limit that its response names and the reason. It includes waits that got no turn, but not shadow mode.",
 	[]string{"bucket", "reason"}, nil)
 
+var descSpread = prometheus.NewDesc("openclaw_denials_spread_total",
+	"The part of openclaw_denials_total that is spread over many keys. It leaves out the ten keys with the most recent denials, bans, blocks and undecided requests.",
+	nil, nil)
+
 // series identifies a counter of denials, summed over all keys.
 type series struct {
 	limit  string
@@ -44,10 +48,14 @@ func (t *Table) totalFor(limit string, reason api.Reason) uint64 {
 }
 
 // Describe implements prometheus.Collector.
-func (s *Service) Describe(ch chan<- *prometheus.Desc) { ch <- descDenials }
+func (s *Service) Describe(ch chan<- *prometheus.Desc) {
+	ch <- descDenials
+	ch <- descSpread
+}
 
 // Collect implements prometheus.Collector.
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(descSpread, prometheus.CounterValue, float64(s.cfg.Table.spread.Load()))
 	for _, l := range s.cfg.Limits().All {
 		for _, reason := range reasons {
 			ch <- prometheus.MustNewConstMetric(descDenials, prometheus.CounterValue, float64(s.cfg.Table.totalFor(l.Name, reason)), l.Name, string(reason))

@@ -7,6 +7,7 @@
 //	query.go    which rows a request asks for
 //	log.go      log lines, and the expiry of rows
 //	bans.go     the log line for the start of a ban
+//	spread.go   the denials that do not come from a few flooding clients
 //	metrics.go  the counts by limit and reason
 package denials
 
@@ -45,7 +46,8 @@ type Table struct {
 	seed    maphash.Seed
 	nowMS   atomic.Int64 // see SetTime
 	dropped atomic.Uint64
-	lostMS  atomic.Int64 // the time of the latest dropped denial
+	spread  atomic.Uint64 // see countSpread
+	lostMS  atomic.Int64  // the time of the latest dropped denial
 	chains  [1 << 14]atomic.Pointer[row]
 
 	logs        atomic.Bool // see Service.SetLogging
@@ -81,7 +83,9 @@ type row struct {
 	locked atomic.Bool
 	sample sample
 
-	logged logged
+	logged  logged
+	counted atomic.Uint64 // the part of count that takeUncounted has returned
+	heat    float64       // recent denials; only countSpread uses it
 }
 
 // NewTable returns an empty table.
@@ -144,6 +148,7 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	if len(t.all) == maxRows {
 		evicted := t.weakRow()
 		t.dropped.Add(evicted.count.Load())
+		t.spread.Add(evicted.takeUncounted())
 		t.lostMS.Store(max(t.lostMS.Load(), evicted.lastMS.Load()))
 		t.unlink(evicted)
 	}
