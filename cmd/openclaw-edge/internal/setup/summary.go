@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -44,7 +45,11 @@ func (g *generator) summary() string {
 	for _, name := range slices.Compact(g.forCallers) {
 		text += fmt.Sprintf("\nThen give all callers the new %s.\n", g.dir.path(name))
 	}
-	return text + fmt.Sprintf("\nVerify the cluster:\n  ssh root@%s openclaw-edge status\n", g.Nodes[0].Host)
+	text += fmt.Sprintf("\nVerify the cluster:\n  ssh root@%s openclaw-edge status\n", g.Nodes[0].Host)
+	if g.Monitor != "" {
+		text += fmt.Sprintf("Send a test page to the person on call:\n  openclaw-edge alerts test %s\n", shellWord(net.JoinHostPort(g.Monitor, "9093")))
+	}
+	return text
 }
 
 const monitoringSteps = `
