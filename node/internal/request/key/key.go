@@ -11,6 +11,7 @@
 package key
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
@@ -167,6 +168,8 @@ func FromPath(s Spec, text string) (Key, error) {
 		return Key{}, errEmpty
 	case len(s.parts) == 0:
 		return Key{Bucket: Everyone}, nil
+	case len(s.parts) == 1 && IsBucket(&s, text):
+		return Key{Bucket: text, n: 1, few: [MaxParts]string{text}}, nil
 	}
 	if err := checkHosts(s, text); err != nil {
 		return Key{}, err
@@ -241,9 +244,30 @@ func Fits(s Spec, text string) bool {
 // IsBucket reports whether text has all its parts and FromPath would return it unchanged. It is a
 // fast check that runs on every take, and may return false negatives.
 func IsBucket(s *Spec, text string) bool {
-	isPlain := s.verbatim && uint(len(text)-1) < MaxBytes && utf8.ValidString(text)
-	return isPlain && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
+	if !s.verbatim || uint(len(text)-1) >= MaxBytes {
+		return false
+	}
+	// For a short key, utf8.ValidString would add a tenth to the time of a take. So look for a
+	// non-ASCII byte first, with reads that may overlap.
+	var union uint64
+	switch n := len(text); {
+	case n >= 8:
+		for i := 0; i < n-8; i += 8 {
+			union |= binary.LittleEndian.Uint64([]byte(text[i : i+8]))
+		}
+		union |= binary.LittleEndian.Uint64([]byte(text[n-8:]))
+	case n >= 4:
+		union = uint64(binary.LittleEndian.Uint32([]byte(text)) | binary.LittleEndian.Uint32([]byte(text[n-4:])))
+	default:
+		union = uint64(text[0] | text[n/2] | text[n-1])
+	}
+	if union&highBits != 0 && !utf8.ValidString(text) {
+		return false
+	}
+	return len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1
 }
+
+const highBits = 0x8080808080808080
 
 // Split appends the n parts of a bucket key to the slice room. Hashed parts remain hashed. If the
 // key does not have n parts, Split appends nothing, because it is unknown which part the key

@@ -96,3 +96,15 @@ func TestBuildingAKeyDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations", allocations)
 	}
 }
+
+func TestIsBucketFindsAnInvalidByteAnywhere(t *testing.T) {
+	s := Parse([]string{"header=X-User"})
+	for length := 1; length <= 40; length++ {
+		for i := range length {
+			before, after := strings.Repeat("a", i), strings.Repeat("a", length-i-1)
+			if IsBucket(&s, before+"\x80"+after) || !IsBucket(&s, before+"é"+after) || !IsBucket(&s, before+"~"+after) {
+				t.Errorf("byte %d of %d is misjudged", i, length)
+			}
+		}
+	}
+}
