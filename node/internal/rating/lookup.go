@@ -26,17 +26,39 @@ func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, vo
 	if len(subjects) > maxLookup {
 		return nil, nil, api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), maxLookup)
 	}
-	l := r.votingLimit()
 	for _, name := range subjects {
 		b := Ballot{Subject: name, Rater: rater, Vote: 1}
 		if err := b.Check(); err != nil {
 			return nil, nil, err
 		}
-		rating, vote := r.lookWithVote(name, b.registers(l))
-		all = append(all, rating)
-		votes = append(votes, vote)
+	}
+	all, votes = make([]Rating, len(subjects)), make([]int, len(subjects))
+	if rater == "" {
+		r.lookUpAll(subjects, all)
+		return all, votes, nil
+	}
+	l := r.votingLimit()
+	for i, name := range subjects {
+		b := Ballot{Subject: name, Rater: rater}
+		all[i], votes[i] = r.lookWithVote(name, b.registers(l))
 	}
 	return all, votes, nil
+}
+
+// lookUpAll finds all subjects before it reads any, so that their cache misses overlap.
+func (r *Ratings) lookUpAll(names []string, all []Rating) {
+	var found [maxLookup]*subject
+	r.pages.RLock()
+	defer r.pages.RUnlock()
+	for i, name := range names {
+		found[i] = r.subjects[name]
+	}
+	for i, name := range names {
+		all[i].Subject = name
+		if sub := found[i]; sub != nil {
+			all[i] = sub.rating()
+		}
+	}
 }
 
 // lookWithVote reads both under one lock, so that the totals include the vote.
@@ -59,8 +81,8 @@ func (sub *subject) voteIn(register uint64) int {
 
 func (sub *subject) find(register uint64) (ratings.Vote, bool) {
 	votes := sub.page(register).Votes()
-	i := slices.IndexFunc(votes, func(v ratings.Vote) bool { return v.Rater == register })
-	if i < 0 {
+	i, found := slices.BinarySearchFunc(votes, register, func(v ratings.Vote, rater uint64) int { return cmp.Compare(v.Rater, rater) })
+	if !found {
 		return ratings.Vote{}, false
 	}
 	return votes[i], true

@@ -3,7 +3,7 @@ package ranking
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"fmt"
+	"encoding/hex"
 	"hash/crc32"
 )
 
@@ -25,7 +25,10 @@ func (q *Query) Cursor(last *Entry) string {
 	data = binary.BigEndian.AppendUint64(data, uint64(last.Up))
 	data = binary.BigEndian.AppendUint64(data, uint64(last.Down))
 	data = append(data, last.Subject...)
-	binary.BigEndian.PutUint32(data, crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %x %s", orderInChecksum[q.Order], q.Prefix, data[4:])))
+	summed := append(make([]byte, 0, 128), orderInChecksum[q.Order]...)
+	summed = hex.AppendEncode(append(summed, ' '), []byte(q.Prefix))
+	summed = append(append(summed, ' '), data[4:]...)
+	binary.BigEndian.PutUint32(data, crc32.ChecksumIEEE(summed))
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 

@@ -49,6 +49,9 @@ func dislikedFirst(a, b *Entry) int {
 // wilsonZ is the quantile of the normal distribution that leaves 2.5 % on either side.
 const wilsonZ = 1.959963984540054
 
+// wilsonSteps is the resolution of a bound.
+const wilsonSteps = 1e9
+
 // wilsonLower is the lower bound of the 95 % Wilson score interval for the part of up in all
 // votes: what the part may well be if the votes are a sample of those to come. Few votes count
 // for less than many: 1 of 1 is 0.21, 90 of 100 is 0.83. It is 0 without a vote.
@@ -63,5 +66,5 @@ func wilsonLower(up, down int64) float64 {
 	}
 	p, z2 := float64(up)/n, wilsonZ*wilsonZ
 	low := (p + z2/(2*n) - wilsonZ*math.Sqrt(p*(1-p)/n+z2/(4*n*n))) / (1 + z2/n)
-	return max(0, math.Round(low*1e9)/1e9) // machines differ in the last bits, and rankings must not
+	return max(0, math.Round(low*wilsonSteps)/wilsonSteps) // machines differ in the last bits, and rankings must not
 }

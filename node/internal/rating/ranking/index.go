@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	degree = 32
+	degree    = 32
+	usualPage = 100
 
 	// sortedPerSeek is about how many entries can be found by name and sorted in the time of one
 	// seek in the ranking.
@@ -23,16 +24,14 @@ var lastName = strings.Repeat("\xff", ratings.MaxSubject+1)
 
 // Index holds the entries that have votes. Several calls of Page may run at once, but not during Set.
 type Index struct {
-	byRank, byDislike, byName *btree.BTreeG[*Entry]
+	byRank   *btree.BTreeG[ranked]
+	byName   *btree.BTreeG[named]
+	dislikes tallies
 }
 
 // New returns an empty Index.
 func New() *Index {
-	return &Index{
-		byRank:    btree.NewG(degree, func(a, b *Entry) bool { return bestFirst(a, b) < 0 }),
-		byDislike: btree.NewG(degree, func(a, b *Entry) bool { return dislikedFirst(a, b) < 0 }),
-		byName:    btree.NewG(degree, func(a, b *Entry) bool { return a.Subject < b.Subject }),
-	}
+	return &Index{byRank: btree.NewG(degree, ranked.less), byName: btree.NewG(degree, named.less), dislikes: newTallies()}
 }
 
 // Set changes the totals of an entry, which start at zero.
@@ -41,25 +40,25 @@ func (x *Index) Set(e *Entry, up, down int64) {
 		return
 	}
 	if e.hasVotes() {
-		x.byRank.Delete(e)
-		x.byDislike.Delete(e)
+		x.byRank.Delete(rankedOf(e))
+		x.dislikes.remove(e)
 	} else {
-		x.byName.ReplaceOrInsert(e)
+		x.byName.ReplaceOrInsert(namedOf(e))
 	}
 	e.setTotals(up, down)
 	if e.hasVotes() {
-		x.byRank.ReplaceOrInsert(e)
-		x.byDislike.ReplaceOrInsert(e)
+		x.byRank.ReplaceOrInsert(rankedOf(e))
+		x.dislikes.add(e)
 	} else {
-		x.byName.Delete(e)
+		x.byName.Delete(namedOf(e))
 	}
 }
 
 // ReadByName fills a buffer with the first entries whose names sort after the given one, and
 // returns their number.
 func (x *Index) ReadByName(buffer []Entry, after string) (n int) {
-	x.byName.AscendGreaterOrEqual(&Entry{Subject: after + "\x00"}, func(e *Entry) bool {
-		buffer[n] = *e
+	x.byName.AscendGreaterOrEqual(namedOf(&Entry{Subject: after + "\x00"}), func(e named) bool {
+		buffer[n] = *e.Entry
 		n++
 		return n < len(buffer)
 	})
@@ -101,7 +100,12 @@ func (q *Query) isUnread(e *Entry) bool { return q.After == nil || q.compare(q.A
 // number of earlier pages.
 func (x *Index) Page(q Query) (page []*Entry, more bool) {
 	q.Count = max(0, q.Count)
-	page = x.find(&q)
+	page = make([]*Entry, 0, min(q.Count, usualPage)+1)
+	if q.Order == Disliked {
+		page = x.findDisliked(&q, page)
+	} else {
+		page = x.find(&q, page)
+	}
 	return page[:min(len(page), q.Count)], len(page) > q.Count
 }
 
@@ -109,22 +113,20 @@ func (x *Index) Page(q Query) (page []*Entry, more bool) {
 // tied entries are sorted by name, so it skips those without the prefix in at most two seeks a tie.
 // That is slow for a prefix that is rare or ranks far down. So whenever the effort has doubled,
 // find sorts the entries with the prefix instead, if that costs no more.
-func (x *Index) find(q *Query) (page []*Entry) {
-	tree := x.byRank
-	if q.Order == Disliked {
-		tree = x.byDislike
-	}
-	first, walk := tree.Min, tree.AscendGreaterOrEqual
+func (x *Index) find(q *Query, page []*Entry) []*Entry {
+	first, walk := x.byRank.Min, x.byRank.AscendGreaterOrEqual
 	prefixStart, tieEnd := q.Prefix, lastName
 	if q.Order == Worst {
-		first, walk = tree.Max, tree.DescendLessOrEqual
+		first, walk = x.byRank.Max, x.byRank.DescendLessOrEqual
 		prefixStart, tieEnd = q.Prefix+lastName, ""
 	}
 	next := q.After
 	if next == nil {
-		next, _ = first()
+		best, _ := first()
+		next = best.Entry
 	}
-	visit := func(e *Entry) bool {
+	visit := func(r ranked) bool {
+		e := r.Entry
 		if !strings.HasPrefix(e.Subject, q.Prefix) {
 			next = new(*e)
 			next.Subject = prefixStart
@@ -147,7 +149,7 @@ func (x *Index) find(q *Query) (page []*Entry) {
 		}
 		from := next
 		next = nil
-		walk(from, visit)
+		walk(rankedOf(from), visit)
 	}
 	return page
 }
@@ -155,8 +157,8 @@ func (x *Index) find(q *Query) (page []*Entry) {
 // sortPrefix returns all unread entries of a query in order, unless more than limit entries have
 // its prefix.
 func (x *Index) sortPrefix(q *Query, limit int) (all []*Entry, ok bool) {
-	x.byName.AscendRange(&Entry{Subject: q.Prefix}, &Entry{Subject: q.Prefix + lastName}, func(e *Entry) bool {
-		all = append(all, e)
+	x.byName.AscendRange(namedOf(&Entry{Subject: q.Prefix}), namedOf(&Entry{Subject: q.Prefix + lastName}), func(e named) bool {
+		all = append(all, e.Entry)
 		return len(all) <= limit
 	})
 	if len(all) > limit {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // filled returns an index of subjects in three categories. Most have few votes, so there are long
@@ -44,6 +46,33 @@ func readAll(t testing.TB, x *Index, q Query) (all []*Entry) {
 
 func TestPagesEqualASortedList(t *testing.T) {
 	x, all := filled(5000)
+	checkPages(t, x, all)
+}
+
+// With huge totals, different ones tie, and scores do not fit into a sort key. Names share more
+// bytes than such a key has.
+func TestPagesOfSimilarSubjectsEqualASortedList(t *testing.T) {
+	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
+		x, r := New(), rand.New(rand.NewPCG(seed, 1))
+		var all []*Entry
+		for i := range 200 {
+			all = append(all, &Entry{Subject: fmt.Sprint([]string{"a", "b/1", "b/1234567", "c\x00"}[r.IntN(4)], i)})
+		}
+		for range 600 {
+			base := [][2]int64{{0, 0}, {1 << 30, 1 << 30}, {1 << 50, 0}, {0, 1 << 50}}[r.IntN(4)]
+			x.Set(all[r.IntN(len(all))], base[0]+r.Int64N(4), base[1]+r.Int64N(4))
+		}
+		checkPages(t, x, all)
+		for _, e := range all {
+			x.Set(e, 0, 0)
+		}
+		if left := x.byRank.Len() + x.byName.Len() + x.dislikes.order.Len() + len(x.dislikes.entries); left > 0 {
+			t.Errorf("%d items are left without any vote", left)
+		}
+	})
+}
+
+func checkPages(t *testing.T, x *Index, all []*Entry) {
 	slices.SortFunc(all, func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(b.Wilson, a.Wilson), cmp.Compare(b.Up-b.Down, a.Up-a.Down), cmp.Compare(a.Subject, b.Subject))
 	})
