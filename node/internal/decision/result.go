@@ -72,6 +72,12 @@ func Of(a limiter.Ask) (r Result) {
 
 // Join returns a result with the limits of all parts. It is allowed if they all are.
 func Join(parts []Result) (all Result) {
+	JoinInto(&all, parts)
+	return all
+}
+
+// JoinInto is like Join, but overwrites a result and reuses its memory.
+func JoinInto(all *Result, parts []Result) {
 	n, allowed := 0, true
 	for i := range parts {
 		n += parts[i].n
@@ -88,7 +94,6 @@ func Join(parts []Result) (all Result) {
 		}
 	}
 	all.conclude(allowed)
-	return all
 }
 
 func (r *Result) noteBlock(c crdt.Customer) {

@@ -15,6 +15,7 @@ func (s *Service) TakeEach(parts []Result) {
 		LogDenials(s, p)
 		s.count(p)
 	}
+	s.Limiter.Prefetch(len(parts), func(i int) []limiter.Ask { return parts[i].Asks() })
 	finished := 0
 	s.Limiter.DrawEach(func(yield func([]limiter.Ask, *bool) bool) {
 		for i := range parts {

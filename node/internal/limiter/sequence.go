@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // batchCoordinator is a Coordinator that can send several takes at once.
@@ -46,6 +47,25 @@ func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
 		}
 	}
 	q.flush()
+}
+
+// Prefetch loads the buckets of a number of takes into the CPU's cache, which is faster for all at
+// once than for one after another.
+func (n *Limiter) Prefetch(takes int, asksOf func(take int) []Ask) {
+	buckets := make([]store.Wanted, 0, store.MaxPrefetch)
+	for take := range takes {
+		asks := asksOf(take)
+		for i := range asks {
+			buckets = append(buckets, store.Wanted{Limit: asks[i].Limit, Key: asks[i].Key})
+			if len(buckets) == store.MaxPrefetch {
+				n.store.Prefetch(buckets)
+				buckets = buckets[:0]
+			}
+		}
+	}
+	if len(buckets) > 1 {
+		n.store.Prefetch(buckets)
+	}
 }
 
 func (n *Limiter) mayUseBackup(a Ask) bool { return n.backupActive(a.Limit) }

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -41,6 +42,7 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	s.Node.Limiter.Begin()
 	keys := int64(0)
+	batch := `{"takes":[` + strings.Repeat(`,{"limit":"per-user","key":"ann"}`, 10)[1:] + `]}`
 	post := func(path, query string) {
 		r.URL.Path, r.URL.RawQuery = path, query
 		s.ServeHTTP(w, r)
@@ -68,13 +70,18 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 			r.Body, r.ContentLength = http.NoBody, 0
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
+		{"a batch of ten", 26, func() { // the limit and the key of each take, and six for the body
+			r.Body, r.ContentLength = io.NopCloser(strings.NewReader(batch)), int64(len(batch))
+			post("/v1/take", "")
+			r.Body, r.ContentLength = http.NoBody, 0
+		}},
 	} {
 		if c.most > 0 && hasRaceDetector() { // its instrumentation adds an allocation to a reservation
 			continue
 		}
 		least := testing.AllocsPerRun(1, c.call)
 		for i := 0; least > c.most && i < 1000; i++ { // tables grow, and the race detector makes pools drop values at random
-			post("/v1/credit/per-user/ann", "tokens=2")
+			post("/v1/credit/per-user/ann", "tokens=20")
 			least = min(least, testing.AllocsPerRun(1, c.call))
 		}
 		if least > c.most {

@@ -72,7 +72,8 @@ func TestReadyzSaysWhyStrictLimitsAreDenied(t *testing.T) {
 
 func TestATooLargeBatchIsRefusedBeforeItIsDecoded(t *testing.T) {
 	read := func(body string) (int, error) {
-		all, err := readBatch(httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/take", strings.NewReader(body)))
+		var all batch
+		err := readBatch(httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/take", strings.NewReader(body)), &all)
 		return len(all.Takes), err
 	}
 	full := strings.Repeat(`,{"limit":"per-user","key":"a,\\\",b","cost":1}`, maxTakes)

@@ -2,36 +2,54 @@ package httpapi
 
 import (
 	"cmp"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/decision/headers"
 	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // maxTakes is how many takes one batch may hold.
 const maxTakes = 1000
 
-// batch is the body of POST /v1/take.
+// batch is the body of POST /v1/take, and the working memory for it. It is pooled like call.
 type batch struct {
 	Takes  []batchTake `json:"takes"`
 	Atomic bool        `json:"atomic"`
+
+	req     decision.Request
+	results []decision.Result
+	all     decision.Result
 }
 
-// batchTake has limit, key or keys, and the parameters of a take, such as cost.
-type batchTake map[string]json.RawMessage
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// release returns a batch to the pool, unless it is unusually large.
+func (b *batch) release() {
+	if cap(b.Takes) <= maxTakes/4 {
+		clear(b.Takes[:cap(b.Takes)])
+		*b = batch{Takes: b.Takes[:0], results: b.results[:0], all: b.all}
+		batches.Put(b)
+	}
+}
 
 const batchHelp = `expected {"takes":[{"limit":"per-user","key":"alice","cost":1}],"atomic":false}`
 
 // takeBatch is POST /v1/take. It answers 200 if every take was allowed, and otherwise 429, with the
 // body of each take in order: {"allowed":false,"takes":[…]}.
 func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	in, results, err := s.prepareBatch(w, r)
+	in := batches.Get().(*batch)
+	defer in.release()
+	results, err := s.prepareBatch(w, r, in)
 	if err != nil {
 		return 0, err
 	}
@@ -51,32 +69,32 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
 	}
 	s.decisions.TakeEach(results)
-	all := decision.Join(results)
-	return s.writeBatch(w, &all, results), nil
+	decision.JoinInto(&in.all, results)
+	return s.writeBatch(w, &in.all, results), nil
 }
 
-// prepareBatch reads a batch and prepares its takes. It takes nothing.
-func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request) (batch, []decision.Result, error) {
-	in, err := readBatch(w, r)
-	if err != nil {
-		return in, nil, err
+// prepareBatch reads a request into an empty batch, and prepares its takes. It takes nothing.
+func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request, in *batch) ([]decision.Result, error) {
+	if err := readBatch(w, r, in); err != nil {
+		return nil, err
 	}
-	reqs, results, limits := make([]decision.Request, len(in.Takes)), make([]decision.Result, len(in.Takes)), 0
-	set := s.Limiter.InForce()
-	for i, t := range in.Takes {
-		reqs[i].Set = set
-		if err = s.parseInBatch(&reqs[i], t); err == nil {
-			err = s.decisions.Prepare(&reqs[i], &results[i])
+	in.results = slices.Grow(in.results, len(in.Takes))[:len(in.Takes)]
+	set, limits := s.Limiter.InForce(), 0
+	for i := range in.Takes {
+		in.req = decision.Request{Set: set}
+		err := s.parseInBatch(&in.req, &in.Takes[i])
+		if err == nil {
+			err = s.decisions.Prepare(&in.req, &in.results[i])
 		}
 		if err != nil {
-			s.decisions.LogMissingKey(&reqs[i], err)
-			return in, nil, fmt.Errorf("takes[%d]: %w", i, err)
+			s.decisions.LogMissingKey(&in.req, err)
+			return nil, fmt.Errorf("takes[%d]: %w", i, err)
 		}
-		if limits += len(results[i].Asks()); limits > maxTakes {
-			return in, nil, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
+		if limits += len(in.results[i].Asks()); limits > maxTakes {
+			return nil, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
 		}
 	}
-	return in, results, nil
+	return in.results, nil
 }
 
 // isMistaken tells whether a prepared take costs too much through the caller's fault, and not because the customer has a small plan. That
@@ -90,75 +108,117 @@ func isMistaken(res decision.Result) bool {
 // readWithin is how long a client may take to read the answer to a batch.
 const readWithin = 5 * time.Second
 
+// batchPiece is the size in bytes from which a part of the answer to a batch is written.
+const batchPiece = 1 << 10
+
 // writeBatch answers piece by piece: a client that does not read it holds no memory for the whole, and the rest not for long.
 func (s *API) writeBatch(w http.ResponseWriter, all *decision.Result, results []decision.Result) int {
-	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readWithin))
-	status := http.StatusOK
-	if !all.Allowed {
-		status = http.StatusTooManyRequests
+	if _, isFastPath := w.(headers.Adder); !isFastPath { // which sets its own deadline
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readWithin))
 	}
-	h := w.Header()
-	h["Content-Type"] = jsonType
-	s.setRateLimit(h, all)
-	w.WriteHeader(status)
-	b := fmt.Appendf(nil, `{"allowed":%v,"takes":[`, all.Allowed)
-	for i := range results {
-		if i > 0 {
-			b = append(b, ',')
+	status := writeHead(w, all, s.headerOptions(), jsonField)
+	writeBody(w, func(b []byte) []byte {
+		b = append(strconv.AppendBool(append(b, `{"allowed":`...), all.Allowed), `,"takes":[`...)
+		for i := range results {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = append(s.appendTake(append(b, '{'), &results[i]), '}')
+			if len(b) < batchPiece {
+				continue
+			}
+			if _, err := w.Write(b); err != nil {
+				break
+			}
+			b = b[:0]
 		}
-		b = append(s.appendTake(append(b, '{'), &results[i]), '}')
-		if _, err := w.Write(b); err != nil {
-			break
-		}
-		b = b[:0]
-	}
-	w.Write([]byte("]}\n"))
+		return append(b, "]}"...)
+	})
 	return status
 }
 
-func (s *API) parseInBatch(req *decision.Request, t batchTake) error {
-	var keys map[string]word
-	var args decision.Args
-	var invalid error
-	for name, raw := range t {
-		var value word
-		var err error
-		switch lower := strings.ToLower(name); {
-		case lower == "limit":
-			err = json.Unmarshal(raw, &req.Name)
-		case lower == "keys":
-			err = json.Unmarshal(raw, &keys)
-		case lower == "key" && string(raw) == "null":
-		case lower == "key":
-			err = value.UnmarshalJSON(raw)
-			req.Key = string(value)
-		default:
-			f := jsonFieldOf(name, raw)
-			if f.invalid != nil {
-				invalid = unreadable(f.invalid, badBody)
-			}
-			err = args.Add(name, f.value)
-		}
-		if err != nil {
-			return unreadable(err, "invalid JSON (%v); "+batchHelp)
-		}
+// batchTake is one take of a batch.
+type batchTake struct {
+	limit, key string
+	hasKeys    bool
+	args       decision.Args // the keys, and parameters such as cost
+
+	malformed error // the first member that cannot be read
+	invalid   error // a parameter whose value is neither a string nor a number
+}
+
+// UnmarshalJSONFrom reads a take. It keeps errors in t, so that they are reported with its index.
+func (t *batchTake) UnmarshalJSONFrom(in *jsontext.Decoder) error {
+	*t = batchTake{}
+	if in.PeekKind() != '{' {
+		t.reject(errors.New("a take must be an object"))
+		return in.SkipValue()
 	}
-	switch {
-	case keys != nil && req.Key != "":
-		return api.Refuse("key and keys are mutually exclusive; send only one of them")
-	case keys == nil && req.Key == "":
-		return api.Refuse("the key is missing; %s", batchHelp)
-	}
-	for name, value := range keys {
-		if err := args.Add(name, string(value)); err != nil {
-			return err
+	return eachMember(in, func(name string) error {
+		if strings.EqualFold(name, "keys") && in.PeekKind() == '{' {
+			return t.readKeys(in)
 		}
+		raw, err := in.ReadValue()
+		if err == nil {
+			t.reject(t.set(name, raw))
+		}
+		return err
+	})
+}
+
+func (t *batchTake) readKeys(in *jsontext.Decoder) error {
+	t.hasKeys = true
+	return eachMember(in, func(name string) error {
+		raw, err := in.ReadValue()
+		if err == nil {
+			value, invalid := readWord(raw)
+			t.reject(cmp.Or(invalid, t.args.Add(name, value)))
+		}
+		return err
+	})
+}
+
+// set stores any member but an object of keys.
+func (t *batchTake) set(name string, raw jsontext.Value) (err error) {
+	switch lower := strings.ToLower(name); {
+	case lower != "limit" && lower != "key" && lower != "keys":
+		f := jsonFieldOf(name, raw)
+		t.invalid = cmp.Or(t.invalid, unreadable(f.invalid, badBody))
+		err = t.args.Add(name, f.value)
+	case raw.Kind() == 'n':
+	case lower == "key":
+		t.key, err = readWord(raw)
+	case lower == "keys":
+		err = errors.New("keys must be an object")
+	case raw.Kind() != '"':
+		err = errors.New("limit must be a string")
+	default:
+		t.limit, err = readWord(raw)
 	}
+	return err
+}
+
+// reject notes that a take is malformed, unless err is nil.
+func (t *batchTake) reject(err error) {
+	if err != nil && t.malformed == nil {
+		t.malformed = unreadable(err, "invalid JSON (%v); "+batchHelp)
+	}
+}
+
+func (s *API) parseInBatch(req *decision.Request, t *batchTake) error {
+	req.Name, req.Key = t.limit, t.key
 	req.Example = batchExample
-	if invalid != nil {
-		return cmp.Or(args.Only("parameter", s.decisions.ArgNames(req)), invalid)
+	switch {
+	case t.malformed != nil:
+		return t.malformed
+	case t.hasKeys && t.key != "":
+		return api.Refuse("key and keys are mutually exclusive; send only one of them")
+	case !t.hasKeys && t.key == "":
+		return api.Refuse("the key is missing; %s", batchHelp)
+	case t.invalid != nil:
+		return cmp.Or(t.args.Only("parameter", s.decisions.ArgNames(req)), t.invalid)
 	}
-	return s.decisions.Parse(req, args)
+	return s.decisions.Parse(req, t.args)
 }
 
 // batchExample is decision.Request.Example for a take in a batch.
@@ -166,24 +226,26 @@ func batchExample(_ decision.Op, name string, keys []string) string {
 	return fmt.Sprintf(`{"limit":%q,"keys":{"%s":"…"}}`, name, strings.Join(keys, `":"…","`))
 }
 
-func readBatch(w http.ResponseWriter, r *http.Request) (in batch, err error) {
+const maxCommas = 8 * maxTakes
+
+func readBatch(w http.ResponseWriter, r *http.Request, in *batch) error {
 	if r.URL.RawQuery != "" {
-		return in, api.Refuse("a batch does not accept a query; %s", batchHelp)
+		return api.Refuse("a batch does not accept a query; %s", batchHelp)
 	}
 	body, err := readBody(w, r)
 	if err != nil {
-		return in, err
+		return err
 	}
-	if commas(body) > 8*maxTakes { // to decode 340,000 takes of a megabyte takes 200 ms
-		return in, api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
+	if len(body) > maxCommas && commas(body) > maxCommas { // to decode 340,000 takes of a megabyte takes 200 ms
+		return api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
 	}
-	if err := readJSON(body, &in, batchHelp); err != nil {
-		return in, err
+	if err := readJSON(body, in, batchHelp); err != nil {
+		return err
 	}
 	if n := len(in.Takes); n < 1 || n > maxTakes {
-		return in, api.Refuse("the batch has %d takes; it must have 1 to %d", n, maxTakes)
+		return api.Refuse("the batch has %d takes; it must have 1 to %d", n, maxTakes)
 	}
-	return in, nil
+	return nil
 }
 
 // commas counts those outside of strings. A take has two or three, and more if it names keys.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"hash/maphash"
 	"io"
@@ -74,7 +75,10 @@ func readJSON(body []byte, v any, help string) error {
 	if !utf8.Valid(body) {
 		return api.Refuse("the JSON body is not valid UTF-8")
 	}
-	dec := json.NewDecoder(bytes.NewReader(body))
+	if jsonv2.Unmarshal(body, v, onePass) == nil {
+		return nil
+	}
+	dec := json.NewDecoder(bytes.NewReader(body)) // for its error messages
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "" && wrong.Value == "array" {
@@ -87,6 +91,10 @@ func readJSON(body []byte, v any, help string) error {
 	}
 	return nil
 }
+
+// onePass accepts what a json.Decoder with DisallowUnknownFields does. That allocates its buffers
+// anew, and scans a body three times.
+var onePass = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true), json.ReportErrorsWithLegacySemantics(false))
 
 // maxBody is the maximum size of a request body, in bytes.
 const maxBody = 1 << 20
@@ -113,11 +121,14 @@ func semaphoreOf(r *http.Request) chan struct{} {
 	return largeBodies[maphash.Bytes(semaphoreSeed, client)%uint64(len(largeBodies))]
 }
 
+// trustedLength is the largest Content-Length for which memory is allocated before the body arrives.
+const trustedLength = 4 << 10
+
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if r.ContentLength > maxBody {
 		return nil, &http.MaxBytesError{Limit: maxBody}
 	}
-	if 0 < r.ContentLength && r.ContentLength < bytes.MinRead { // ReadAll would allocate more
+	if 0 < r.ContentLength && r.ContentLength <= trustedLength { // ReadAll would allocate more
 		return fillBody(r, make([]byte, r.ContentLength))
 	}
 	in := http.MaxBytesReader(w, r.Body, maxBody)

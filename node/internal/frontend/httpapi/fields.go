@@ -3,7 +3,9 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"mime/multipart"
@@ -30,6 +32,9 @@ const (
 // visit's, or says that the body is malformed. Clients often send the wrong content type, so the
 // body's first bytes decide.
 func eachBodyField(contentType string, body []byte, visit func(field) error) error {
+	if len(body) == 0 && contentType == "" {
+		return nil
+	}
 	mediaType, options, _ := mime.ParseMediaType(contentType)
 	if strings.HasPrefix(mediaType, "multipart/") && options["boundary"] != "" { // PHP sends an array as a multipart form, and browsers do so for a FormData
 		return unreadable(eachPart(multipart.NewReader(bytes.NewReader(body), options["boundary"]), visit), badBody)
@@ -99,36 +104,69 @@ func eachPart(in *multipart.Reader, visit func(field) error) error {
 // eachJSONField calls visit for each field of a JSON object, in order. It does not decode into a
 // map, which would hide duplicate names.
 func eachJSONField(body []byte, visit func(field) error) error {
-	var raw json.RawMessage
-	if err := json.Unmarshal(body, &raw); err != nil {
-		return api.Refuse(badBody, "invalid JSON: "+err.Error())
+	if !json.Valid(body) {
+		return api.Refuse(badBody, "invalid JSON: "+json.Unmarshal(body, new(json.RawMessage)).Error())
 	}
 	if body[0] != '{' {
 		return visit(field{invalid: errors.New("not a JSON object")})
 	}
-	in := json.NewDecoder(bytes.NewReader(body))
-	_, _ = in.Token() // skip the opening brace; the decoder cannot fail, because the text was validated above
-	for in.More() {
-		name, _ := in.Token()
-		_ = in.Decode(&raw)
-		if err := visit(jsonFieldOf(name.(string), raw)); err != nil {
-			return err
-		}
-	}
-	return nil
+	in := jsontext.NewDecoder(bytes.NewBuffer(body), json.DefaultOptionsV1())
+	return eachMember(in, func(name string) error {
+		raw, _ := in.ReadValue() // the text was validated above
+		return visit(jsonFieldOf(name, raw))
+	})
 }
 
-func jsonFieldOf(name string, raw json.RawMessage) field {
+// eachMember reads the object that is next in a decoder. visit gets the name of each member, and
+// must read its value.
+func eachMember(in *jsontext.Decoder, visit func(name string) error) error {
+	_, err := in.ReadToken()
+	for err == nil {
+		var name jsontext.Token
+		name, err = in.ReadToken()
+		if err != nil || name.Kind() == '}' {
+			break
+		}
+		err = visit(memberName(name))
+	}
+	return err
+}
+
+// memberName returns the text of a name. It allocates nothing for the most frequent ones.
+func memberName(name jsontext.Token) string {
+	text := name.String()
+	for _, frequent := range [...]string{"limit", "key", "cost", "keys"} {
+		if text == frequent {
+			return frequent
+		}
+	}
+	return name.String() // not text, which can then stay on the stack
+}
+
+// readWord returns the text of a JSON string or number.
+func readWord(raw jsontext.Value) (string, error) {
+	if raw.Kind() == '"' {
+		var room [128]byte
+		text, _ := jsontext.AppendUnquote(room[:0], raw) // as in package json, invalid UTF-8 becomes U+FFFD
+		return string(text), nil
+	}
+	if raw.Kind() != '0' {
+		return "", fmt.Errorf("%.64s must be a string or a number", api.Redact(string(raw)))
+	}
+	return plainNumber(string(raw)), nil
+}
+
+func jsonFieldOf(name string, raw []byte) field {
 	f := field{name: name, raw: raw}
-	var value word
 	switch {
 	case string(raw) == "null": // JavaScript encodes NaN as null
 		f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", api.Redact(name))
 	case !utf8.Valid(raw):
 		f.invalid = errors.New("not valid UTF-8")
-	case value.UnmarshalJSON(raw) != nil:
-		f.invalid = api.Refuse("%.64s must be a string or a number", api.Redact(name))
+	default:
+		if f.value, f.invalid = readWord(raw); f.invalid != nil {
+			f.invalid = api.Refuse("%.64s must be a string or a number", api.Redact(name))
+		}
 	}
-	f.value = string(value)
 	return f
 }

@@ -134,7 +134,7 @@ func TestAnUnknownParameterIsRejectedByItsName(t *testing.T) {
 		"POST /v1/refund/per-user/ann?", "POST /v1/reset/per-user/ann?", "GET /v1/buckets/per-user/ann?",
 		"POST /v1/settle/" + id + "?used=5&", "POST /v1/renew/" + id + "?used=5&",
 		"PUT /-/plans/org=acme?", "DELETE /-/plans/org=acme?", "POST /-/erase/org=acme?", "GET /-/plans?",
-		"GET /v1/ratings?", "DELETE /v1/ratings/tea?", "DELETE /v1/ratings?prefix=t&", "DELETE /-/votes/ann?", "GET /v1/top?",
+		"GET /v1/ratings?", "GET /v1/ratings/tea?", "DELETE /v1/ratings/tea?", "DELETE /v1/ratings?prefix=t&", "DELETE /-/votes/ann?", "GET /v1/top?",
 		"POST /-/reload?", "POST /-/forget/edge-9?", "POST /-/refill?paused=true&", "POST /-/snapshot?",
 	} {
 		method, path, _ := strings.Cut(call, " ")
@@ -168,5 +168,31 @@ func TestAnUnknownParameterIsRejectedByItsName(t *testing.T) {
 	}
 	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"used":50,"reserved":50,`) {
 		t.Errorf("a rejected call has changed the bucket: %s", a.Text)
+	}
+}
+
+// A batch's memory is reused, so each case also checks that nothing is left of the one before.
+func TestTheTakesOfABatchAreReadStrictly(t *testing.T) {
+	n := harness.StartNode(t, slow(t))
+	for _, c := range []struct{ take, want string }{
+		{`{"Limit":"per-user","KEY":"\u0061nn","Cost":"2"}`, `"key":"ann","cost":2,"remaining":98,`},
+		{`{"limit":"per-user","key":7.0,"keys":null}`, `"key":"7","cost":1,`},
+		{`{"keys":{"X-User-ID":8},"key":null,"limit":"per-user"}`, `"key":"8","cost":1,`},
+		{`{"limit":"per-user"}`, `takes[1]: the key is missing`},
+		{`{"limit":"per-user","key":"ann","keys":{}}`, `takes[1]: key and keys are mutually exclusive`},
+		{`{"limit":"per-user","key":"ann","cost":1,"cost":2}`, `takes[1]: cost appears twice`},
+		{`{"limit":"per-user","keys":{"X-User-ID":"a","x-user-id":"b"}}`, `takes[1]: x-user-id appears twice`},
+		{`{"limit":"per-user","keys":{"X-User-ID":null}}`, `takes[1]: invalid JSON (null must be a string or a number)`},
+		{`{"limit":"per-user","keys":["ann"]}`, `takes[1]: invalid JSON (keys must be an object)`},
+		{`{"limit":"per-user","key":true}`, `takes[1]: invalid JSON (true must be a string or a number)`},
+		{`{"limit":5,"key":"ann"}`, `takes[1]: invalid JSON (limit must be a string)`},
+		{`[{}]`, `takes[1]: invalid JSON (a take must be an object)`},
+		{`null`, `takes[1]: invalid JSON (a take must be an object)`},
+		{`{"limit":"per-user","key":}`, `invalid JSON`},
+		{`{"limit":"per-user","key":"ann"}`, `"key":"ann","cost":1,"remaining":97,`},
+	} {
+		if a := n.Call(t, "POST", "/v1/take", `{"takes":[{"limit":"per-user","key":"bob"},`+c.take+`]}`); !strings.Contains(a.Text, c.want) {
+			t.Errorf("%s: %s\nwant %s", c.take, a.Text, c.want)
+		}
 	}
 }

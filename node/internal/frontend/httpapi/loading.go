@@ -128,7 +128,7 @@ func (s *API) decline(at *route, w http.ResponseWriter, r *http.Request, rest st
 }
 
 func (s *API) declineBatch(w http.ResponseWriter, r *http.Request) (int, error) {
-	_, results, err := s.prepareBatch(w, r)
+	results, err := s.prepareBatch(w, r, new(batch))
 	if err != nil {
 		return 0, decision.ErrLoading // the limits may not have arrived either
 	}

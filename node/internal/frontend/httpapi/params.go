@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"math"
 	"net/http"
 	"net/url"
@@ -121,15 +119,9 @@ func noBody(w http.ResponseWriter, r *http.Request) error {
 type word string
 
 func (w *word) UnmarshalJSON(b []byte) error {
-	if b[0] == '"' {
-		return json.Unmarshal(b, (*string)(w))
-	}
-	var n json.Number
-	if err := json.Unmarshal(b, &n); err != nil || n == "" {
-		return fmt.Errorf("%.64s must be a string or a number", api.Redact(string(b)))
-	}
-	*w = word(plainNumber(n.String()))
-	return nil
+	text, err := readWord(b)
+	*w = word(text)
+	return err
 }
 
 // readQuery parses the query string. example shows a valid query in the error message.
@@ -158,7 +150,11 @@ func readCount(r *http.Request, name string, without, most int) (int, error) {
 	if err != nil || !query.Has(name) {
 		return without, err
 	}
-	n, err := strconv.Atoi(query.Get(name))
+	return parseCount(name, query.Get(name), most)
+}
+
+func parseCount(name, text string, most int) (int, error) {
+	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > most {
 		return 0, api.Refuse("%s must be a single integer from 1 to %d", name, most)
 	}

@@ -24,11 +24,11 @@ func (s *API) rating(w http.ResponseWriter, r *http.Request, rest string) (int, 
 
 // ranking handles GET /v1/ratings?top=10&prefix=.
 func (s *API) ranking(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	top, err := readCount(r, "top", defaultTop, maxRanked)
+	q, err := readRankingQuery(r) // the route admits only top and prefix
 	if err != nil {
 		return 0, err
 	}
-	return writeRatings(w, s.Ratings.TopRatings(top, r.URL.Query().Get("prefix")), nil, "")
+	return writeRatings(w, s.Ratings.TopRatings(q.Top, q.Prefix), nil, "")
 }
 
 // The routes below are outside /v1/ratings, where every name is a subject.
@@ -69,28 +69,51 @@ func (s *API) lookUpRatings(w http.ResponseWriter, r *http.Request, _ string) (i
 
 // rankingPage handles GET /v1/ranking?top=10&prefix=&order=worst&after=CURSOR.
 func (s *API) rankingPage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	top, err := readCount(r, "top", defaultTop, maxRanked)
+	q, err := readRankingQuery(r)
 	if err != nil {
 		return 0, err
 	}
-	query := r.URL.Query()
-	for name, values := range query {
-		if !slices.Contains([]string{"top", "prefix", "order", "after"}, name) || len(values) > 1 {
-			return 0, api.Refuse("the parameter %.64q is unknown or repeated; use each of top, prefix, order and after at most once", api.Redact(name))
-		}
-	}
-	order := query.Get("order")
-	if !slices.Contains([]string{"", "best", "worst", "disliked"}, order) {
-		return 0, api.Refuse("invalid order %.64q; use disliked, best or worst", api.Redact(order))
-	}
-	page, next, err := s.Ratings.Ranking(rating.RankingQuery{
-		Top: top, Prefix: query.Get("prefix"),
-		Worst: order == "worst", Disliked: order == "disliked", After: query.Get("after"),
-	})
+	page, next, err := s.Ratings.Ranking(q)
 	if err != nil {
 		return 0, err
 	}
 	return writeRatings(w, page, nil, next)
+}
+
+var rankingParams = [...]string{"top", "prefix", "order", "after"}
+
+func readRankingQuery(r *http.Request) (q rating.RankingQuery, err error) {
+	q.Top = defaultTop
+	var seen [len(rankingParams)]bool
+	err = eachFormField(r.URL.RawQuery, func(f field) error {
+		if f.invalid != nil {
+			return unreadable(f.invalid, "invalid query string (%v); expected parameters such as ?top=10")
+		}
+		i := slices.Index(rankingParams[:], f.name)
+		if i < 0 || seen[i] {
+			return api.Refuse("the parameter %.64q is unknown or repeated; use each of top, prefix, order and after at most once", api.Redact(f.name))
+		}
+		seen[i] = true
+		return setRankingParam(&q, f.name, f.value)
+	})
+	return q, err
+}
+
+func setRankingParam(q *rating.RankingQuery, name, value string) (err error) {
+	switch name {
+	case "top":
+		q.Top, err = parseCount(name, value, maxRanked)
+	case "prefix":
+		q.Prefix = value
+	case "after":
+		q.After = value
+	case "order":
+		q.Worst, q.Disliked = value == "worst", value == "disliked"
+		if !slices.Contains([]string{"", "best", "worst", "disliked"}, value) {
+			err = api.Refuse("invalid order %.64q; use disliked, best or worst", api.Redact(value))
+		}
+	}
+	return err
 }
 
 // writeRatings responds with a list of ratings. votes is nil, or has a rater's vote on each. next
