@@ -24,6 +24,11 @@ type Vote struct {
 	word  uint64 // the stamp in the high bits, and the value plus 1 in the low voteBits
 }
 
+// NewVote returns a vote of 1, -1, or 0 for a withdrawal.
+func NewVote(rater uint64, value int, stamp crdt.Stamp) Vote {
+	return Vote{rater, uint64(stamp)<<voteBits | uint64(value+1)}
+}
+
 // Value returns 1, -1, or 0 for a vote that was withdrawn.
 func (v Vote) Value() int { return int(v.word&voteMask) - 1 }
 
@@ -56,7 +61,7 @@ func (r *Rating) Vote(rater uint64, value int, now crdt.Stamp) (changed bool) {
 		}
 		now = max(now, r.votes[i].Stamp()+1)
 	}
-	return r.Put(Vote{rater, uint64(now)<<voteBits | uint64(value+1)})
+	return r.Put(NewVote(rater, value, now))
 }
 
 // Put merges one vote into r, and reports whether r changed.
@@ -93,6 +98,14 @@ func (r *Rating) count(v Vote, n uint32) {
 func (r *Rating) Has(rater uint64) bool {
 	_, found := r.find(rater)
 	return found
+}
+
+// Get returns a rater's vote, which may be withdrawn.
+func (r *Rating) Get(rater uint64) (Vote, bool) {
+	if i, found := r.find(rater); found {
+		return r.votes[i], true
+	}
+	return Vote{}, false
 }
 
 // Add counts anonymous votes in the caller's slot id. It returns false if the rating has too many

@@ -41,6 +41,10 @@ const (
 	HeaderRequireReady = "X-RateLimit-Require-Ready"
 	HeaderNotReady     = "X-RateLimit-Not-Ready"
 
+	// HeaderVoteTime is a request header: when a vote was cast, in microseconds of Unix time. Of a rater's votes, the one with the latest time
+	// counts. A response has it if the vote did not count because of its time, and names a time with which it would.
+	HeaderVoteTime = "X-RateLimit-Vote-Time"
+
 	// HeaderPartial says why an export or a backup may lack data.
 	HeaderPartial = "X-RateLimit-Partial"
 

@@ -51,7 +51,7 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	r.networks(f.Networks)
 	r.names(f.Keys)
 	limits := r.limits(f.Limits)
-	r.groups(f.Groups, limits)
+	r.groups(&f, limits)
 	limits = append(limits, r.plans(f.Plans, limits)...)
 	if _, err := crdt.NewSet(0, 0, limits); err != nil && r.err() != nil {
 		return nil, r.err()
@@ -89,7 +89,7 @@ func (r *reader) policy(f *fileSchema, c *Config) {
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
 	r.failIfEmpty("groups")
-	r.groups(f.Groups, c.Limits)
+	r.groups(f, c.Limits)
 	r.checkBans(f.Limits, c.Limits)
 	r.adviseOnBans(f, c)
 	r.checkLockouts(f.Limits, c.Limits)
@@ -174,7 +174,7 @@ func (r *reader) parse(text []byte) (Config, []string, error) {
 	r.requireClusterName(&f, &c)
 	r.tls(&f, &c)
 	if f.Ratings != nil {
-		r.refer(f.Ratings.Limit, f.Ratings.position, "ratings.limit", namesOf(c.Limits))
+		r.refer(f.Ratings.Limit, f.Ratings.position, "ratings.limit", append(namesOf(c.Limits), groupsOf(c.Limits)...))
 		c.RatingsLimit = f.Ratings.Limit.or(c.RatingsLimit)
 	}
 	r.envoy(&f, &c)

@@ -213,7 +213,8 @@ func groupsOf(limits []crdt.Definition) (names []string) {
 }
 
 // groups tells the limits which groups they are in.
-func (r *reader) groups(groups mapping[[]at[string]], limits []crdt.Definition) {
+func (r *reader) groups(f *fileSchema, limits []crdt.Definition) {
+	groups := f.Groups
 	names := namesOf(limits)
 	if len(groups) > crdt.MaxLimits {
 		r.fail(groups[crdt.MaxLimits].Name.pos, "groups: has %d groups; the maximum is %d", len(groups), crdt.MaxLimits)
@@ -242,7 +243,8 @@ func (r *reader) groups(groups mapping[[]at[string]], limits []crdt.Definition) 
 				keyless, keyed = keyless || limits[at].Key == "", keyed || limits[at].Key != ""
 			}
 		}
-		if keyless && keyed && len(r.problems) == 0 { // a key may only be misspelt
+		isForVotes := f.Ratings != nil && f.Ratings.Limit.value == name // the rater is the key of a limit without one
+		if keyless && keyed && !isForVotes && len(r.problems) == 0 {    // a key may only be misspelt
 			r.warn(g.Name.pos, "%s: only some limits in this group have a key, so proxy checks of the group are rejected; set key on every limit in it", path)
 		}
 	}

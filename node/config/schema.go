@@ -205,7 +205,7 @@ type tlsSchema struct {
 
 type ratingsSchema struct {
 	position
-	Limit at[string] `yaml:"limit" required:"true" doc:"Name of the limit that each vote consumes a token from. Without the 'ratings' section, votes use the limit 'per-user'."`
+	Limit at[string] `yaml:"limit" required:"true" doc:"Name of the limit or group that each vote consumes a token from. Without the 'ratings' section, votes use the limit 'per-user'."`
 }
 
 func (p *position) stands(at position) { *p = at }

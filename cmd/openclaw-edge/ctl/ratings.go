@@ -138,6 +138,7 @@ func (c *ratingsCmd) remove(s *session) error {
 	case c.Prefix != "":
 		path = "/v1/ratings?prefix=" + url.QueryEscape(c.Prefix)
 	}
+	s.timeout = max(s.timeout, bulkTimeout) // the node stores the removal first
 	var body struct {
 		Removed int `json:"removed"`
 	}

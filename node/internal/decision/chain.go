@@ -77,13 +77,3 @@ func (s *Service) MayBeStrict(req *Request) bool {
 		return l.Strict || follows && slices.ContainsFunc(req.Set.AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l), isStrict)
 	})
 }
-
-// ResultOf is like Of, but also accepts the decision of a spending chain, whose totals it reads again.
-func (s *Service) ResultOf(a limiter.Ask) Result {
-	if a.IsChain() {
-		limiter.ReadChain(s.Limiter, &a)
-	}
-	res := Of(a)
-	res.set = s.Limiter.InForce()
-	return res
-}

@@ -83,12 +83,12 @@ func (r *Ratings) join(e *ratings.Entry, horizon crdt.Stamp, stored bool, learnt
 			r.drop(dropped.VoteNoMemory, &r.counts.noMemory, 1)
 			continue
 		}
-		note(p, r.changeUnranked(p, &sums, func() bool { return p.Put(v) }))
+		note(p, r.change(p, &sums, func() bool { return p.Put(v) }))
 		r.split(sub)
 	}
 	if len(e.Rating.Slots()) > 0 && !sub.isRemoved() {
 		p := &sub.votePage
-		note(p, r.changeUnranked(p, &sums, func() bool { return p.JoinSlots(&e.Rating) }))
+		note(p, r.change(p, &sums, func() bool { return p.JoinSlots(&e.Rating) }))
 	}
 	r.ranking.Set(&sub.Entry, sums.up, sums.down)
 }

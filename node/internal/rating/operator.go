@@ -3,8 +3,6 @@ package rating
 import (
 	"iter"
 
-	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/rating/ranking"
 	"github.com/openclaw/edge/node/internal/rating/ratingcsv"
 )
@@ -13,12 +11,6 @@ import (
 
 // underOneLock is how many subjects or votes a long operation handles before it lets requests in.
 const underOneLock = 256
-
-// votingLimit returns nil if the config has no such limit.
-func (r *Ratings) votingLimit() *limiter.Limit {
-	takes := decision.Service{Limiter: r.Takes}
-	return takes.Limit(&decision.Request{Name: r.RatingsLimit()})
-}
 
 // byName yields the subjects that have votes and sort after a name. It holds no lock while it yields.
 func (r *Ratings) byName(after string) iter.Seq[ranking.Entry] {
@@ -70,7 +62,10 @@ func (r *Ratings) Withdraw(rater string) (withdrawn int) {
 	l := r.votingLimit()
 	for name := range r.VotesOf(rater, "") {
 		b := Ballot{Subject: name, Rater: rater}
-		if _, changed, err := r.record(&b, b.registers(l)); err == nil && changed { // it fails only if the subject has just been removed
+		at := b.registers(l)
+		held, _ := r.look(&b, at)
+		out, err := r.record(&b, at, held.stampAfter(r.Wall()))
+		if err == nil && out.Changed { // it fails only if the subject has just been removed
 			withdrawn++
 		}
 	}

@@ -1,12 +1,9 @@
 package rating
 
 import (
-	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"net/http"
-	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
@@ -23,7 +20,11 @@ type Ballot struct {
 	Vote    int    // 1 or -1; 0 withdraws a vote
 	Rater   string // who votes; "": nobody says
 	Once    string // without a rater: the request's idempotency key; "": every request counts
-	Payer   string // the key whose bucket of the limit for ratings a token is taken from
+
+	Keys  map[string]string // keys of the voting limits, by the names that the config gives them
+	Payer string            // stands in for the keys that the vote lacks; "": the rater
+
+	Time time.Time // when the vote was cast; zero: now, and after every vote that the node has
 }
 
 // Rating is what is said about a subject.
@@ -35,98 +36,109 @@ type Rating struct {
 
 // Rated is the answer to a ballot. Nothing was recorded if the take was not allowed.
 type Rated struct {
-	Take    limiter.Decision
+	Take    limiter.Decision // of the tightest limit
 	Rating  Rating
-	Changed bool // false: the same vote had been counted before
+	Vote    int  // the rater's vote, which is not the ballot's if a later one exists
+	Changed bool // false: the same vote or a later one had been counted before
+
+	// UsableTime is set if the ballot did not count because of its Time, which is out of range or
+	// before that of the rater's stored vote. With this time it would count.
+	UsableTime time.Time
+}
+
+// Sender is the request that has brought a ballot over the network.
+type Sender interface {
+	// KeyPart returns the request's value for a part of a key, or "" if it has none.
+	KeyPart(*key.Part) (string, error)
+	// HasGone reports whether the sender has stopped waiting for the response.
+	HasGone() bool
+}
+
+// Call holds the working memory of one vote. It may be reused, which saves its allocations.
+type Call struct {
+	Ballot
+	Sender Sender          // nil for a Go call
+	Result decision.Result // of the voting limits; Cast sets it
+
+	req    decision.Request
+	named  decision.Args // Ballot.Keys
+	isPaid bool
 }
 
 // maxRater is the longest rater or idempotency key, in bytes: as a bucket's key.
 const maxRater = crdt.MaxKey
 
-// Rate takes a token from the payer's bucket and records the vote. The error is an *api.Refusal, and
+var errGone = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
+	Detail: "the vote was dropped, because its connection is closed; keep both directions open until the response arrives"}
+
+// Rate is Cast for a Go call.
+func (r *Ratings) Rate(b Ballot) (Rated, error) { return r.Cast(&Call{Ballot: b}) }
+
+// Cast takes a token from each voting limit and records the vote. The error is an *api.Refusal, and
 // then nothing was taken.
 //
-// A vote with a rater is that rater's register: again it changes nothing, another one replaces
+// A vote with a rater is that rater's register: again it changes nothing, a later one replaces
 // it, 0 withdraws it. One without a rater, but with an idempotency key, is the register of that
 // key: the client that draws a key for each vote and sends it again with each try is counted
 // once, whatever nodes its tries reach, also on both sides of a cut and after a restart. (Why
 // not a memory of recent keys beside a counter: it would be one node's, and a retry goes to
 // another when it matters.) One with neither is counted each time that it comes.
 //
-// Spellings that the voting limit counts as one key are one rater.
-//
-// Withdrawing a vote that this node holds is never denied, not even to a blocked payer. It takes a token only if one is available.
-func (r *Ratings) Rate(b Ballot) (Rated, error) {
-	if err := b.Check(); err != nil {
+// order.go decides which vote is later, payment.go what it costs, and register.go whose it is.
+func (r *Ratings) Cast(c *Call) (Rated, error) {
+	if err := c.Check(); err != nil {
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes, Start: r.Takes.StartGate()}, decision.Request{Name: r.RatingsLimit(), Key: b.Payer, Cost: 1, HasCost: true}
-	l := takes.Limit(&req)
-	rater := b.registers(l)
+	takes := decision.Service{Limiter: r.Takes, Start: r.Takes.StartGate()}
+	limits, err := c.resolve(&takes, r.RatingsLimit())
+	if err != nil {
+		return Rated{}, err
+	}
+	at := c.registers(identifying(limits))
 	takes.Start.Wait() // for the stored votes
-	r.pages.RLock()
-	_, err := r.place(&b, rater)
-	withdraws := b.Vote == 0 && r.subjects[b.Subject].holds(rater)
-	r.pages.RUnlock()
+	held, err := r.look(&c.Ballot, at)
 	if err != nil {
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}
+	now := r.Wall()
+	stamp, err := held.stampFor(c.Time, now)
+	if err != nil {
+		return Rated{UsableTime: now}, err
+	}
+	// The sender still waits after the vote got its stamp, so its next vote gets a later one, however
+	// long this goroutine is delayed from here on.
+	if c.Sender != nil && c.Sender.HasGone() {
+		return Rated{}, errGone
+	}
+
+	isStale := held.supersedes(stamp, c.Vote)
 	switch {
-	case l == nil:
-		decision.RejectionsOf(r.Takes).UnknownLimit(req.Name)
-		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Code: api.CodeUnknownLimit,
-			Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits, as in ratings: {limit: NAME}", req.Name)}
-	case !key.Fits(l.KeySpec, b.Payer):
-		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
+	case isStale:
+		err = c.allowUnpaid(&takes)
+	case c.Vote == 0 && held.exists:
+		err = c.payIfPossible(&takes)
+	default:
+		err = c.pay(&takes)
 	}
-	if withdraws {
-		return r.withdraw(&b, rater, takeIfPossible(&takes, &req, l))
-	}
-	var res decision.Result
-	err = takes.Do(&req, &res)
-	if err = cmp.Or(err, res.Err()); err != nil {
+	if err != nil {
 		return Rated{}, err
 	}
-	d := res.Tightest().Decision
-	out := Rated{Take: d}
-	if !d.Allowed {
+	take := c.Result.Tightest().Decision
+	if !c.Result.Allowed {
 		r.counts.limited.Add(1)
-		return out, nil
+		return Rated{Take: take}, nil
 	}
-	if out.Rating, out.Changed, err = r.record(&b, rater); err != nil { // another request took the last room
-		req.Op = decision.Credit
-		_ = takes.Do(&req, new(decision.Result)) // if it fails, the payer loses one token
+
+	out, err := r.record(&c.Ballot, at, stamp)
+	if err != nil { // another request took the last room, or removed the subject
+		c.refund(&takes)
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}
 	r.counts.recorded(out.Changed)
+	out.Take = take
 	return out, nil
-}
-
-// withdraw records a withdrawal that cannot be denied.
-func (r *Ratings) withdraw(b *Ballot, rater registers, take limiter.Decision) (Rated, error) {
-	rating, changed, err := r.record(b, rater)
-	if err != nil {
-		r.counts.full.Add(1)
-		return Rated{}, err
-	}
-	r.counts.recorded(changed)
-	return Rated{take, rating, changed}, nil
-}
-
-// takeIfPossible returns an allowed take, which may be one of nothing. It looks first, because a denial would be logged, and could start a lockout.
-func takeIfPossible(takes *decision.Service, req *decision.Request, l *limiter.Limit) limiter.Decision {
-	payer := key.Rewrite(l.KeySpec, req.Key)
-	bucket := takes.Limiter.LookAt(l, payer)
-	next := takes.Limiter.Predict(&bucket, payer)
-	if next.Allowed {
-		var res decision.Result
-		if err := takes.Do(req, &res); err == nil && res.Allowed {
-			return res.Tightest().Decision
-		}
-	}
-	return limiter.Decision{Allowed: true, Limit: bucket.Limit, Level: bucket.Level, ResetAfter: next.ResetAfter}
 }
 
 func (b *Ballot) Check() error {
@@ -145,52 +157,25 @@ func (b *Ballot) Check() error {
 	return nil
 }
 
-// register is the hash that a ballot's vote is kept under; 0: it is kept under none. Of a secure
-// hash 64 bits: nobody finds a rater whose vote would replace another's, and no two of a million
-// raters meet but once in 40 million subjects. The subject goes into it, so that what is stored
-// does not tell which votes are one person's.
-func (b *Ballot) register() uint64 {
-	kind, id := byte('r'), b.Rater
-	if id == "" {
-		kind, id = 'o', b.Once
-	}
-	if id == "" {
-		return 0
-	}
-	text := append(make([]byte, 0, 2+ratings.MaxSubject+maxRater), kind, byte(len(b.Subject)))
-	sum := sha256.Sum256(append(append(text, b.Subject...), id...))
-	return min(max(1, binary.BigEndian.Uint64(sum[:])), remover-1)
-}
-
-// registers are where a rater's vote may be. They differ if the voting limit normalizes the rater:
-// earlier releases stored a vote under the spelling that it came with. Only hashes are stored, so
-// such a vote can be found by that spelling alone.
-type registers struct{ normal, spelled uint64 }
-
-// registers applies the key rules of the voting limit, which may be nil.
-func (b *Ballot) registers(l *limiter.Limit) registers {
-	normal := *b
-	if l != nil && b.Rater != "" {
-		normal.Rater = cmp.Or(key.Identity(l.KeySpec, b.Rater), b.Rater)
-	}
-	spelled := b.register()
-	if normal.Rater == b.Rater {
-		return registers{spelled, spelled}
-	}
-	return registers{normal.register(), spelled}
+// look returns the rater's stored vote, and an error if there is no room for the ballot.
+func (r *Ratings) look(b *Ballot, at registers) (lastVote, error) {
+	r.pages.RLock()
+	defer r.pages.RUnlock()
+	sub := r.subjects[b.Subject]
+	_, err := r.place(b, sub, at)
+	return sub.lastVote(at), err
 }
 
 // place returns the register for a ballot. Without room for the normal one, a stored vote is changed where it is. Caller holds the lock.
-func (r *Ratings) place(b *Ballot, rater registers) (uint64, error) {
-	if r.admit(b, rater.normal) == nil {
+func (r *Ratings) place(b *Ballot, sub *subject, rater registers) (uint64, error) {
+	if r.admit(b, sub, rater.normal) == nil {
 		return rater.normal, nil
 	}
-	return rater.spelled, r.admit(b, rater.spelled)
+	return rater.spelled, r.admit(b, sub, rater.spelled)
 }
 
-// admit refuses what there is no room for. Caller holds the lock.
-func (r *Ratings) admit(b *Ballot, rater uint64) error {
-	sub := r.subjects[b.Subject]
+// admit refuses what there is no room for. sub is nil for a new subject. Caller holds the lock.
+func (r *Ratings) admit(b *Ballot, sub *subject, rater uint64) error {
 	switch {
 	case sub.isRemoved():
 		return errRemoved
@@ -209,47 +194,46 @@ func errFull(b *Ballot) error {
 		"(see openclaw_ratings_subjects and openclaw_ratings_votes); existing votes can still be changed; to store more, run a second cluster", b.Subject)}
 }
 
-// record records a vote, if there is still room for it.
-func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err error) {
-	stamp := crdt.StampAt(r.Wall())
+// record records a vote, if there is still room for it and the rater has no later one.
+func (r *Ratings) record(b *Ballot, at registers, stamp crdt.Stamp) (Rated, error) {
 	r.pages.Lock()
 	defer r.pages.Unlock()
-	rater, err := r.place(b, at)
+	sub := r.subjects[b.Subject]
+	rater, err := r.place(b, sub, at)
 	if err != nil {
-		return out, false, err
+		return Rated{}, err
 	}
-	subjects := len(r.subjects)
-	sub := r.getOrCreate(b.Subject, r.bounds.subjects)
-	r.own += uint32(len(r.subjects) - subjects)
-	before, old := sub.rating(), sub.page(at.spelled)
-	moved := rater != at.spelled && old.Has(at.spelled) && r.change(old, func() bool { return old.Vote(at.spelled, 0, stamp) })
-	if moved {
-		r.touch(old)
+	held := sub.lastVote(at)
+	if held.supersedes(stamp, b.Vote) {
+		return Rated{Rating: sub.rating(), Vote: held.value, UsableTime: held.timeAfter()}, nil
 	}
-	p := sub.page(rater) // 0 is on the first
-	if rater != 0 {
-		changed = r.change(p, func() bool { return p.Vote(rater, b.Vote, stamp) })
-	} else {
-		up, down := int64(max(0, b.Vote)), int64(max(0, -b.Vote))
-		if changed = r.change(p, func() bool { return p.Add(crdt.SlotID{Writer: r.Writer}, up, down) }); !changed {
-			return out, false, errFull(b)
+	if sub == nil {
+		sub = r.getOrCreate(b.Subject, r.bounds.subjects)
+		r.own++
+	}
+	before := totals{sub.Up, sub.Down}
+	sums := before
+	if old := sub.page(at.spelled); rater != at.spelled && old.Has(at.spelled) {
+		if r.change(old, &sums, func() bool { return old.Vote(at.spelled, 0, stamp) }) {
+			r.touch(old)
 		}
 	}
-	if changed || r.change(p, func() bool { return p.restamp(rater, b.Vote, stamp) }) {
+	p := sub.page(rater) // 0 is on the first
+	isStored := r.change(p, &sums, func() bool {
+		if rater == 0 {
+			return p.Add(crdt.SlotID{Writer: r.Writer}, int64(max(0, b.Vote)), int64(max(0, -b.Vote)))
+		}
+		// A repeated vote gets the new stamp too, to win over a change that this node has not heard of.
+		return p.Put(ratings.NewVote(rater, b.Vote, stamp))
+	})
+	if isStored {
 		r.touch(p)
 		r.split(sub)
+	} else if rater == 0 {
+		return Rated{}, errFull(b)
 	}
-	if out = sub.rating(); moved {
-		changed = out.Up != before.Up || out.Down != before.Down
-	}
-	return out, changed, nil
-}
-
-// restamp moves a repeated vote to the present, so that it wins over a change that this node has not heard of yet.
-func (page *votePage) restamp(rater uint64, value int, now crdt.Stamp) bool {
-	var repeated ratings.Rating
-	repeated.Vote(rater, value, now)
-	return page.Join(&repeated)
+	r.ranking.Set(&sub.Entry, sums.up, sums.down)
+	return Rated{Rating: sub.rating(), Vote: b.Vote, Changed: sums != before || !held.exists}, nil
 }
 
 func (sub *subject) rating() Rating {

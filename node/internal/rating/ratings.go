@@ -189,18 +189,11 @@ func (r *Ratings) touch(p *votePage) {
 	r.pages.Touch(p.place)
 }
 
-// change does something to a page. If that changed it, the subject's sums, rank and segment follow.
-func (r *Ratings) change(p *votePage, do func() bool) bool {
-	sums := totals{p.of.Up, p.of.Down}
-	changed := r.changeUnranked(p, &sums, do)
-	r.ranking.Set(&p.of.Entry, sums.up, sums.down)
-	return changed
-}
-
 type totals struct{ up, down int64 }
 
-// changeUnranked is change for a caller that makes many changes, and then ranks the subject once by sums. Ranking costs most of a change.
-func (r *Ratings) changeUnranked(p *votePage, sums *totals, do func() bool) bool {
+// change does something to a page. If that changed it, sums and the counts follow. The caller then
+// ranks the subject by sums, once for all its changes, because ranking costs most of a change.
+func (r *Ratings) change(p *votePage, sums *totals, do func() bool) bool {
 	up, down := p.Counts()
 	held, slots := len(p.Votes()), len(p.Slots())
 	if !do() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -117,6 +118,22 @@ func TestAnonymousVotesCountOnceOnlyWithAKey(t *testing.T) {
 	wantCounts(t, n, "latte", 1, 2)
 	n.vote(t, "latte", "7f3a", 1) // a rater of that name is somebody else
 	wantCounts(t, n, "latte", 2, 2)
+}
+
+func TestARepeatedVoteAllocatesNothing(t *testing.T) {
+	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector adds allocations")
+	}
+	n := ratingNode(t)
+	c := Call{Ballot: Ballot{Subject: "latte", Vote: 1, Rater: "alice"}}
+	allocations := testing.AllocsPerRun(100, func() {
+		if out, err := n.Cast(&c); err != nil || out.Rating.Up != 1 {
+			t.Fatal(out, err)
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
+	}
 }
 
 // The ranking by the tree is the one that sorting everything gives, for every prefix.

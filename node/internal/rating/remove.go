@@ -30,9 +30,11 @@ func removedBy(e *ratings.Rating) (ratings.Vote, bool) {
 
 // clear drops all votes of a subject that is to be removed. Caller holds the lock.
 func (r *Ratings) clear(sub *subject) {
+	var sums totals
 	for _, p := range append([]*votePage{&sub.votePage}, sub.more...) {
-		r.change(p, func() bool { p.Rating = ratings.Rating{}; return true })
+		r.change(p, &sums, func() bool { p.Rating = ratings.Rating{}; return true })
 	}
+	r.ranking.Set(&sub.Entry, 0, 0)
 	r.cleared |= 1 << sub.segment
 	r.removed++
 }
@@ -44,13 +46,7 @@ var errRemoved = &api.Refusal{Status: http.StatusGone, Detail: "this subject was
 func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err error) {
 	r.Takes.StartGate().Use()
 	stamp := crdt.StampAt(r.Wall())
-	var found []*subject
-	r.pages.Walk(func(_ uint32, p *votePage) {
-		if sub := p.of; p == &sub.votePage && (sub.Subject == name || prefix && strings.HasPrefix(sub.Subject, name)) {
-			found = append(found, sub)
-		}
-	})
-	for _, sub := range found {
+	for _, sub := range r.matching(name, prefix) {
 		r.pages.Lock() // for each anew: votes go on between
 		switch {
 		case sub.isRemoved():
@@ -59,7 +55,7 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 		default:
 			r.clear(sub)
 			p := sub.page(remover)
-			r.change(p, func() bool { return p.Vote(remover, 0, stamp) })
+			r.change(p, new(totals), func() bool { return p.Vote(remover, 0, stamp) })
 			r.touch(p)
 			removed++
 		}
@@ -69,4 +65,23 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 		}
 	}
 	return removed, nil
+}
+
+// matching returns the subject of that name, or with prefix all whose names begin so. The ranking
+// cannot find them, because it lacks the subjects whose votes are all withdrawn.
+func (r *Ratings) matching(name string, prefix bool) (found []*subject) {
+	if prefix {
+		r.pages.Walk(func(_ uint32, p *votePage) {
+			if sub := p.of; p == &sub.votePage && strings.HasPrefix(sub.Subject, name) {
+				found = append(found, sub)
+			}
+		})
+		return found
+	}
+	r.pages.RLock()
+	defer r.pages.RUnlock()
+	if sub := r.subjects[name]; sub != nil {
+		return []*subject{sub}
+	}
+	return nil
 }

@@ -116,7 +116,7 @@ var exchanges = []struct {
 	{"POST /-/erase/org=e", "", 200},
 	{"GET /v1/limits", "", 200},
 	{"POST /v1/ratings/tea", `{"vote":1,"rater":"ann"}`, 200},
-	{"POST /v1/ratings/tea", `{"vote":1,"rater":"a"}`, 429},
+	{"POST /v1/ratings/tea", `{"vote":1,"rater":"bob","keys":{"org":"a"}}`, 429},
 	{"GET /v1/ratings/tea", "", 200},
 	{"GET /v1/ratings?top=3&prefix=t", "", 200},
 	{"POST /v1/rating-lookup", `{"subjects":["tea"],"rater":"ann"}`, 200},

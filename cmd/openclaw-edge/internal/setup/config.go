@@ -26,7 +26,7 @@ const exampleLimits = `limits:
     on_partition: quorum
     # What a node admits on top of that while it is cut off, or after a failover. Delete it to deny instead.
     backup: {capacity: 10, refill_rate: 1}
-  - {name: votes, capacity: 20, refill_rate: 10/m}
+  - {name: votes, capacity: 20, refill_rate: 10/m, backup: {capacity: 5, refill_rate: 5/m}}
 ratings: {limit: votes}    # only for the Rating API
 `
 

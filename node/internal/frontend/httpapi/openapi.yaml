@@ -1100,7 +1100,9 @@ paths:
       summary: Vote on a subject
       tags: [ratings]
       security: *write
-      parameters: [*once]
+      parameters:
+        - *once
+        - {name: X-RateLimit-Vote-Time, in: header, schema: {type: integer, format: int64}, description: "When the vote was cast, in microseconds of Unix time, and at most a minute ahead. Of a rater's votes, the latest counts. Keep it for a retry."}
       requestBody:
         required: true
         content:
@@ -1111,8 +1113,14 @@ paths:
               properties:
                 vote: {type: integer, enum: [1, -1, 0], description: 0 withdraws the rater's vote.}
                 rater: {type: string, description: Each rater has one vote per subject. Spellings that the voting limit counts as one key are one rater.}
+                keys: {type: object, additionalProperties: {type: string}, description: "Keys of the voting limits, by their names in the config. Others are read from the request, or else the rater stands in."}
       responses:
-        "200": {description: The vote is counted., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Voted"}}}}
+        "200":
+          description: The vote is counted, unless the rater has a later one. The field vote has the one that counts.
+          headers:
+            <<: *headers
+            X-RateLimit-Vote-Time: {description: "Only if the rater has a later vote: the first time that would replace it.", schema: {type: integer, format: int64}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Voted"}}}
         "429": *denied
         default: *error
     get:

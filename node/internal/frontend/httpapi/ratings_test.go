@@ -12,8 +12,38 @@ func TestAnAnonymousVoteIsChargedToItsAddress(t *testing.T) {
 		r := httptest.NewRequest("POST", "/", nil)
 		r.RemoteAddr = from
 		r.Header.Set("X-Forwarded-For", "198.51.100.1, 203.0.113.9")
-		if got := raterAddress(r, config.Default().TrustedProxies); got != want {
+		address, _ := voterAddress(r, config.Default().TrustedProxies, false)
+		if got := payerAt(address); got != want {
 			t.Errorf("%s is charged as %s, want %s", from, got, want)
+		}
+	}
+}
+
+func TestTheAddressOfABackendIsNotAVisitors(t *testing.T) {
+	for _, c := range []struct {
+		from, forwarded string
+		hasToken        bool
+		visitor         string
+	}{
+		{"127.0.0.1:8", "", false, ""},
+		{"127.0.0.1:8", "127.0.0.1", false, ""},
+		{"127.0.0.1:8", "10.0.0.9", false, "10.0.0.9"},
+		{"10.0.0.1:8", "", false, ""},
+		{"10.0.0.1:8", "203.0.113.9", false, "10.0.0.1"},
+		{"192.0.2.7:8", "", false, "192.0.2.7"},
+		{"192.0.2.7:8", "203.0.113.9", false, "192.0.2.7"},
+		{"192.0.2.7:8", "", true, ""},
+		{"192.0.2.7:8", "unknown", true, ""},
+		{"192.0.2.7:8", "203.0.113.9", true, "203.0.113.9"},
+	} {
+		r := httptest.NewRequest("POST", "/", nil)
+		r.RemoteAddr = c.from
+		if c.forwarded != "" {
+			r.Header.Set("X-Forwarded-For", c.forwarded)
+		}
+		address, isVisitor := voterAddress(r, config.Default().TrustedProxies, c.hasToken)
+		if isVisitor != (c.visitor != "") || isVisitor && address.String() != c.visitor {
+			t.Errorf("%+v: got %v, %t", c, address, isVisitor)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (a *Applier) applyRatingsLimit(c *config.Config) (warnings []string) {
 	old := a.Applied.RatingsLimit
 	a.SetRatingsLimit(c.RatingsLimit)
 	a.Applied.RatingsLimit = c.RatingsLimit
-	isKept := slices.ContainsFunc(c.Limits, func(d crdt.Definition) bool { return d.Name == old })
+	isKept := slices.ContainsFunc(c.Limits, func(d crdt.Definition) bool { return d.Name == old || slices.Contains(d.Groups, old) })
 	if isKept || len(a.Gossip.View().Known) <= 1 {
 		return nil
 	}

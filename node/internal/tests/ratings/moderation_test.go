@@ -1,6 +1,8 @@
 package ratings
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -174,5 +176,22 @@ func TestALargeExportStatesItsLength(t *testing.T) {
 	n.Call(t, "POST", "/-/ratings", file)
 	if got := n.Call(t, "GET", "/-/ratings", ""); got.Text != file || got.ContentLength != int64(len(file)) {
 		t.Errorf("got %d bytes with the length %d, want the %d of the import", len(got.Text), got.ContentLength, len(file))
+	}
+}
+
+func TestARemovalIsStoredBeforeItIsConfirmed(t *testing.T) {
+	for _, removal := range []string{"DELETE /v1/ratings/spam", "DELETE /v1/ratings?prefix=sp"} {
+		harness.Story(t, 1, fmt.Sprintf(fourVotes, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+			o := nodes[0]
+			o.OK(ballot("spam", "ann", 1), ballot("tea", "ann", 1), "POST /-/snapshot")
+			o.Want(removal, `^200 .*"removed":1`)
+			harness.Kill(o.Machine)
+			o.Start()
+			wantTotals(t, o, "tea,1,0")
+
+			o.Server().Snapshot = func(context.Context) error { return errors.New("the disk is full") }
+			o.Want("DELETE /v1/ratings/tea", "^503 .*the disk is full")
+			o.Want("DELETE /v1/ratings/tea", "^503 ")
+		})
 	}
 }
