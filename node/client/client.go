@@ -339,6 +339,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		if err == nil {
 			c.noteReadiness(n, resp)
 			call.noteNeeds(resp)
+			call.noteVoteTime(resp)
 			err = refusal(resp, body)
 		}
 		if err == nil && resp.StatusCode == http.StatusBadRequest && call.isLong() { // from nginx or HAProxy: a node's 400 is a refusal

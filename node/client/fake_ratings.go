@@ -16,11 +16,15 @@ func fakeRatingCall(r *http.Request, endpoint, subject string) (FakeCall, bool) 
 		Vote     *int
 		Rater    string
 		Subjects []string
+		Keys     map[string]string
 	}
 	if r.Body != nil {
 		_ = json.NewDecoder(r.Body).Decode(&body) // the client has encoded it
 	}
 	params := r.URL.Query()
+	for name, value := range body.Keys {
+		params.Set(name, value)
+	}
 	if body.Vote != nil {
 		params.Set("vote", strconv.Itoa(*body.Vote))
 	}

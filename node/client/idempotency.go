@@ -40,6 +40,8 @@ type progress struct {
 	unsent  bool   // the latest attempt made no connection
 	honored bool   // the latest response shows that the node honored the idempotency key
 
+	usableTime int64 // api.HeaderVoteTime of the latest response, or 0
+
 	requireReady bool  // the current attempt has api.HeaderRequireReady
 	granter      *node // the node that has applied the call
 

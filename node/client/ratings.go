@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -26,9 +27,13 @@ type Ballot struct {
 	// never generates one.
 	IdempotencyKey string
 
-	// ClientAddress is the visitor whose bucket pays for an anonymous vote. Nodes ignore it unless
-	// this program is in their trusted_proxies.
+	// ClientAddress is the visitor, for voting limits by address and for an anonymous vote. Nodes
+	// ignore it unless this program has the API token or is in their trusted_proxies.
 	ClientAddress netip.Addr
+
+	// Keys has the keys of the voting limits, by their names in the nodes' config. The rater stands
+	// in for those that are missing.
+	Keys map[string]string
 }
 
 // Rating has the totals of a subject.
@@ -69,11 +74,40 @@ type Ranking struct {
 // Vote casts a vote. A denial by the voting limit is a result. It never fails open: an outage
 // returns [ErrUnavailable], or [ErrOutcomeUnknown] if the vote may have counted. A vote with a
 // Rater or an IdempotencyKey can be repeated after any error.
+//
+// Of the votes that this process casts for one rater, the last one counts. If a later vote has
+// overtaken this one, the result has that vote, and is not Changed.
 func (c *Client) Vote(ctx context.Context, b Ballot) (*VoteResult, error) {
 	vote, err := b.call()
 	if err != nil {
 		return nil, err
 	}
+	if !vote.idempotent {
+		return c.sendVote(ctx, vote)
+	}
+	at := voteTimes.next()
+	for corrections := 0; ; corrections++ {
+		vote.header.Set(api.HeaderVoteTime, strconv.FormatInt(at, 10))
+		vote.usableTime = 0
+		result, err := c.sendVote(ctx, vote)
+		if corrections == maxTimeCorrections || !voteTimes.adopt(at, vote.usableTime) {
+			return result, err
+		}
+		at = vote.usableTime
+	}
+}
+
+// maxTimeCorrections allows for a time that is out of range, a stored vote, and a second node.
+const maxTimeCorrections = 3
+
+// noteVoteTime remembers the time that a response offers for a vote.
+func (c call) noteVoteTime(resp *http.Response) {
+	if c.idempotent {
+		c.usableTime, _ = strconv.ParseInt(resp.Header.Get(api.HeaderVoteTime), 10, 64)
+	}
+}
+
+func (c *Client) sendVote(ctx context.Context, vote call) (*VoteResult, error) {
 	type countedOrDenied struct {
 		Rating
 		Result
@@ -104,7 +138,7 @@ func (c *Client) Vote(ctx context.Context, b Ballot) (*VoteResult, error) {
 }
 
 func (b Ballot) call() (call, error) {
-	if err := checkNames([]string{b.Subject}, b.Rater); err != nil {
+	if err := checkNames(slices.AppendSeq([]string{b.Subject}, maps.Values(b.Keys)), b.Rater); err != nil {
 		return call{}, err
 	}
 	if b.Vote < -1 || b.Vote > 1 {
@@ -114,7 +148,11 @@ func (b Ballot) call() (call, error) {
 		return call{}, invalidKey()
 	}
 	path := "/v1/ratings/" + strings.ReplaceAll(url.PathEscape(b.Subject), ".", "%2E") // proxies remove the segments . and ..
-	vote := jsonCall(path, map[string]any{"vote": b.Vote, "rater": b.Rater})
+	fields := map[string]any{"vote": b.Vote, "rater": b.Rater}
+	if len(b.Keys) > 0 {
+		fields["keys"] = b.Keys
+	}
+	vote := jsonCall(path, fields)
 	vote.once = true
 	vote.idempotent = b.Rater != "" || b.IdempotencyKey != ""
 	if b.IdempotencyKey != "" {
@@ -171,7 +209,7 @@ func jsonCall(path string, fields map[string]any) call {
 func checkNames(subjects []string, rater string) error {
 	invalid := func(name string) bool { return !utf8.ValidString(name) }
 	if invalid(rater) || slices.ContainsFunc(subjects, invalid) {
-		return &CallError{Status: http.StatusBadRequest, Detail: "subjects and raters must be valid UTF-8"}
+		return &CallError{Status: http.StatusBadRequest, Detail: "subjects, raters and keys must be valid UTF-8"}
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ package clients
 //	ranking  top, prefix, order, after                     {"ratings": [RATING], "next": "CURSOR"}
 //
 //	REQUEST   limit, key or keys (an object), and optionally cost, amounts (an object) and idempotency_key
-//	VOTER     optionally rater, idempotency_key and client_address
+//	VOTER     optionally rater, idempotency_key, client_address and keys
 //	RATING    {"subject": "latte", "up": 2, "down": 1, "votes": 3, "score": 1, "vote": -1}
 //	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false, "spent": {}}
 //

@@ -45,8 +45,9 @@ type driver struct {
 	proxies []*proxy
 
 	// For the proxies of the next connect.
-	rewords   bool
-	distances [3]time.Duration
+	rewords    bool
+	distances  [3]time.Duration
+	clockAhead time.Duration
 }
 
 func startDriver(t *testing.T, command []string, nodes []*process.Node) *driver {
@@ -91,7 +92,7 @@ func (d *driver) connect(t *testing.T, options object) {
 	var urls []string
 	for i, p := range d.proxies {
 		p.inject(t, refuse)
-		p = &proxy{addr: process.FreeAddr(t), node: p.node, rewords: d.rewords, distance: d.distances[i%3], seen: map[string]int{}} // the last client may still retry in the background
+		p = &proxy{addr: process.FreeAddr(t), node: p.node, rewords: d.rewords, distance: d.distances[i%3], clockAhead: d.clockAhead, seen: map[string]int{}} // the last client may still retry in the background
 		d.proxies[i] = p
 		p.inject(t, "")
 		urls = append(urls, "http://"+p.addr)

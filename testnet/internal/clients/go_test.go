@@ -153,7 +153,7 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 		}
 		return object{"used": used}, err
 	case "vote":
-		return d.client.Vote(ctx, client.Ballot{Subject: l.Subject, Vote: l.Vote, Rater: l.Rater, IdempotencyKey: l.OwnKey, ClientAddress: l.Address})
+		return d.client.Vote(ctx, client.Ballot{Subject: l.Subject, Vote: l.Vote, Rater: l.Rater, IdempotencyKey: l.OwnKey, ClientAddress: l.Address, Keys: l.Keys})
 	case "ratings":
 		ratings, err := d.client.Ratings(ctx, l.Subjects, l.Rater)
 		return object{"ratings": ratings}, err

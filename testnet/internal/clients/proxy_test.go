@@ -27,6 +27,7 @@ const (
 	drop     fault = "drop"      // forward, then close the connection without a response
 	late     fault = "late"      // forward, and never respond
 	slow     fault = "slow"      // forward, and delay an allowed request by 1.5 s
+	stalled  fault = "stalled"   // close the connection, and keep the request for takeStalled
 	stale    fault = "stale"     // close a connection that is reused, without forwarding
 	gateway  fault = "gateway"   // forward, then respond with a load balancer's 502
 	internal fault = "internal"  // respond with a node's 500
@@ -62,12 +63,14 @@ type proxy struct {
 	addr, node string
 	rewords    bool          // see reword
 	distance   time.Duration // its round trip
+	clockAhead time.Duration // makes the client's clock seem ahead in the times of votes
 
 	mu     sync.Mutex // guards the rest
 	server *http.Server
 	fault  fault
 	seen   map[string]int  // requests by path, and by endpoint, such as "take"
 	waits  []time.Duration // how long each queued request was willing to wait
+	kept   []*http.Request // see stalled
 
 	pass int             // see holdAfter
 	hold <-chan struct{} // nil: no request is held
@@ -116,6 +119,15 @@ func (p *proxy) sawWaitOfAtMost(most time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.waits) > 0 && slices.Min(p.waits) <= most
+}
+
+// takeStalled returns the requests that the fault stalled has kept from the node.
+func (p *proxy) takeStalled() []*http.Request {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	kept := p.kept
+	p.kept = nil
+	return kept
 }
 
 func (p *proxy) resetCounts() {
@@ -240,6 +252,13 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 		panic(err)
 	}
 	out.Header = r.Header
+	shiftVoteTime(out.Header, p.clockAhead)
+	if f == stalled {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.kept = append(p.kept, out.WithContext(context.WithoutCancel(r.Context())))
+		panic(http.ErrAbortHandler)
+	}
 	resp, err := upstream.RoundTrip(out)
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -270,6 +289,7 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 		body, _ = json.Marshal(reword(problem))
 		resp.Header.Del("Content-Length")
 	}
+	shiftVoteTime(resp.Header, -p.clockAhead)
 	maps.Copy(w.Header(), resp.Header)
 	w.WriteHeader(resp.StatusCode)
 	w.Write(body)

@@ -121,9 +121,10 @@ func TestVotesCountOnceAcrossAPartition(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		for round, faults := range [][]fault{{}, {refuse}, {drop}, {gateway, drop}, {refuse, drop}} {
 			for i := range 14 {
-				// A rater changes a vote only on nodes that have the earlier one. Otherwise, their
-				// clocks would decide.
 				rater := fmt.Sprint(v.t.Name(), "/Zoë/", round)
+				if round == 1 && i < 3 { // changes a vote of the first round, across the partition
+					rater = fmt.Sprint(v.t.Name(), "/Zoë/", 0)
+				}
 				subject := subjects[i%len(subjects)]
 				vote := random.IntN(3) - 1
 				v.reconnect(faults...)
@@ -204,6 +205,11 @@ func (v voter) checkDenials(n *process.Node) {
 		v.call("vote", anonymous, object{"allowed": true, "changed": true, "rating": object{"down": down}})
 	}
 	v.call("vote", anonymous, object{"allowed": false, "reason": "rate_limited", "changed": false})
+
+	user := object{"user": newKey()}
+	for _, allowed := range []bool{true, true, false} {
+		v.call("vote", object{"subject": newKey(), "vote": 1, "rater": newKey(), "keys": user}, object{"allowed": allowed})
+	}
 
 	rater := newKey()
 	named := object{"subject": newKey(), "vote": 1, "rater": rater}

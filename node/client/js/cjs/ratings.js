@@ -10,8 +10,9 @@ const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const protocol_js_1 = require("./protocol.js");
 const result_js_1 = require("./result.js");
+const voteclock_js_1 = require("./voteclock.js");
 function voteCall(subject, vote, options) {
-    checkOptions(options, ["rater", "idempotencyKey", "clientAddress"]);
+    checkOptions(options, ["rater", "idempotencyKey", "clientAddress", "keys"]);
     if (![1, -1, 0].includes(vote))
         throw new errors_js_1.RequestError(400, "the vote must be 1, -1, or 0 to withdraw a vote");
     const rater = textOf(options.rater ?? "");
@@ -21,10 +22,36 @@ function voteCall(subject, vote, options) {
         throw new errors_js_1.RequestError(400, "clientAddress must be one IP address");
     const path = `/v1/ratings/${(0, protocol_js_1.encode)(textOf(subject)).replaceAll(".", "%2E")}`;
     const headers = { ...(key && { "Idempotency-Key": key }), ...(address && { "X-Forwarded-For": address }) };
-    return { ...jsonCall(path, { vote, rater }, headers), once: true, idempotent: Boolean(rater || key) };
+    return { ...jsonCall(path, { vote, rater, keys: keysOf(options.keys) }, headers), once: true, idempotent: Boolean(rater || key) };
+}
+function keysOf(keys) {
+    if (keys === undefined || keys === null)
+        return undefined;
+    if (typeof keys !== "object" || Symbol.iterator in keys)
+        throw new errors_js_1.RequestError(400, "keys must be an object of named keys");
+    const entries = Object.entries(keys).map(([name, value]) => [name, textOf(value ?? "")]);
+    return entries.length > 0 ? Object.fromEntries(entries) : undefined;
+}
+const maxTimeCorrections = 3;
+async function askInOrder(cluster, call) {
+    const ask = () => cluster.ask(call, (body, status) => (status === 200 ? "subject" in body : (0, result_js_1.isDecision)(body, status)));
+    if (!call.idempotent)
+        return ask();
+    let time = (0, voteclock_js_1.nextVoteTime)();
+    for (let corrections = 0;; corrections++) {
+        call.headers = { ...call.headers, "X-RateLimit-Vote-Time": `${time}` };
+        const answer = await ask().catch((error) => (error instanceof errors_js_1.RequestError ? error : Promise.reject(error)));
+        const usable = Number(answer.headers["x-ratelimit-vote-time"]);
+        if (corrections < maxTimeCorrections && (0, voteclock_js_1.adoptVoteTime)(time, usable))
+            time = usable;
+        else if (answer instanceof errors_js_1.RequestError)
+            throw answer;
+        else
+            return answer;
+    }
 }
 async function sendVote(cluster, call) {
-    const result = (0, result_js_1.resultOf)("", await cluster.ask(call, (body, status) => (status === 200 ? "subject" in body : (0, result_js_1.isDecision)(body, status))));
+    const result = (0, result_js_1.resultOf)("", await askInOrder(cluster, call));
     if (result.allowed)
         return { ...result, rating: ratingOf(result.body), changed: result.body.changed };
     if (call.inDoubt)
@@ -59,7 +86,7 @@ function checkOptions(options, known) {
 function textOf(name) {
     const valid = typeof name === "string" ? name.isWellFormed() : Number.isFinite(name) || typeof name === "bigint";
     if (!valid)
-        throw new errors_js_1.RequestError(400, "subjects and raters must be numbers or strings of valid Unicode");
+        throw new errors_js_1.RequestError(400, "subjects, raters and keys must be numbers or strings of valid Unicode");
     return `${name}`;
 }
 function jsonCall(path, fields, headers) {

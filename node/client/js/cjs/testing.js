@@ -58,8 +58,8 @@ class FakeClient extends client_js_1.Client {
         return denied(this.#denial, body);
     }
     #respondToRating({ body = "{}", headers = {} }, record) {
-        const { vote, rater, subjects = [] } = JSON.parse(body);
-        const params = { vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
+        const { vote, rater, keys, subjects = [] } = JSON.parse(body);
+        const params = { ...keys, vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
         for (const [name, value = ""] of Object.entries(params)) {
             if (`${value}`)
                 record.params[name] = `${value}`;

@@ -5,6 +5,7 @@ import { OutcomeUnknownError, RequestError } from "./errors.js";
 import { ownKey } from "./idempotency.js";
 import { encode } from "./protocol.js";
 import { isDecision, resultOf } from "./result.js";
+import { adoptVoteTime, nextVoteTime } from "./voteclock.js";
 
 /**
  * @typedef {string | number | bigint} Name  A subject or a rater, of up to 255 bytes. A number stands for its text.
@@ -21,10 +22,12 @@ import { isDecision, resultOf } from "./result.js";
  * @typedef {object} Voter
  * @property {Name | null} [rater]  Without one, the vote is anonymous.
  * @property {string} [idempotencyKey]  Makes an anonymous vote safe to repeat. Nodes store it forever, so the client never generates one.
- * @property {string | null} [clientAddress]  The visitor whose bucket pays for an anonymous vote. Nodes ignore it unless this program is in their `trusted_proxies`.
+ * @property {string | null} [clientAddress]  The visitor, for voting limits by address and for an anonymous vote. Nodes ignore it unless this program has the API token or is in their `trusted_proxies`.
+ * @property {Record<string, Name | null | undefined>} [keys]  The keys of the voting limits, by their names in the nodes' config. The rater stands in for those that are missing.
  *
  * @typedef {import("./result.js").Result & {rating: Rating | undefined, changed: boolean}} VoteResult
  *   An allowed vote has a `rating`. `changed` is false if the node already had the vote, possibly from an attempt whose response was lost.
+ *   It is also false if a later vote has overtaken this one, and `rating` then has that vote.
  *
  * @typedef {object} RankingQuery
  * @property {number} [top]  The size of the page, up to 1,000. Default: 10
@@ -40,7 +43,7 @@ import { isDecision, resultOf } from "./result.js";
 
 /** @param {Name} subject @param {number} vote @param {Voter} options @returns {Call} */
 export function voteCall(subject, vote, options) {
-  checkOptions(options, ["rater", "idempotencyKey", "clientAddress"]);
+  checkOptions(options, ["rater", "idempotencyKey", "clientAddress", "keys"]);
   if (![1, -1, 0].includes(vote)) throw new RequestError(400, "the vote must be 1, -1, or 0 to withdraw a vote");
   const rater = textOf(options.rater ?? "");
   const key = ownKey(options);
@@ -48,12 +51,37 @@ export function voteCall(subject, vote, options) {
   if (address && numberOf(address) === undefined) throw new RequestError(400, "clientAddress must be one IP address");
   const path = `/v1/ratings/${encode(textOf(subject)).replaceAll(".", "%2E")}`; // proxies remove the segments . and ..
   const headers = { ...(key && { "Idempotency-Key": key }), ...(address && { "X-Forwarded-For": address }) };
-  return { ...jsonCall(path, { vote, rater }, headers), once: true, idempotent: Boolean(rater || key) };
+  return { ...jsonCall(path, { vote, rater, keys: keysOf(options.keys) }, headers), once: true, idempotent: Boolean(rater || key) };
+}
+
+/** @param {Voter["keys"]} keys @returns {Record<string, string> | undefined} */
+function keysOf(keys) {
+  if (keys === undefined || keys === null) return undefined;
+  if (typeof keys !== "object" || Symbol.iterator in keys) throw new RequestError(400, "keys must be an object of named keys");
+  const entries = Object.entries(keys).map(([name, value]) => [name, textOf(value ?? "")]);
+  return entries.length > 0 ? Object.fromEntries(entries) : undefined;
+}
+
+const maxTimeCorrections = 3; // for a time that is out of range, a stored vote, and a second node
+
+/** Sends a vote with its time, and repeats it if a node shows that clocks differ. @param {Cluster} cluster @param {Call} call */
+async function askInOrder(cluster, call) {
+  const ask = () => cluster.ask(call, (body, status) => (status === 200 ? "subject" in body : isDecision(body, status)));
+  if (!call.idempotent) return ask();
+  let time = nextVoteTime();
+  for (let corrections = 0; ; corrections++) {
+    call.headers = { ...call.headers, "X-RateLimit-Vote-Time": `${time}` };
+    const answer = await ask().catch((error) => (error instanceof RequestError ? error : Promise.reject(error)));
+    const usable = Number(answer.headers["x-ratelimit-vote-time"]);
+    if (corrections < maxTimeCorrections && adoptVoteTime(time, usable)) time = usable;
+    else if (answer instanceof RequestError) throw answer;
+    else return answer;
+  }
 }
 
 /** @param {Cluster} cluster @param {Call} call @returns {Promise<VoteResult>} */
 export async function sendVote(cluster, call) {
-  const result = resultOf("", await cluster.ask(call, (body, status) => (status === 200 ? "subject" in body : isDecision(body, status))));
+  const result = resultOf("", await askInOrder(cluster, call));
   if (result.allowed) return { ...result, rating: ratingOf(result.body), changed: result.body.changed };
   // The first attempt may have taken the last token.
   if (call.inDoubt) throw new OutcomeUnknownError("openclaw-edge: the outcome is unknown: a vote got no response, and its retry was denied");
@@ -95,7 +123,7 @@ function checkOptions(options, known) {
 /** Half of a surrogate pair is rejected, because replacing it would merge different names. @param {Name} name */
 function textOf(name) {
   const valid = typeof name === "string" ? name.isWellFormed() : Number.isFinite(name) || typeof name === "bigint";
-  if (!valid) throw new RequestError(400, "subjects and raters must be numbers or strings of valid Unicode");
+  if (!valid) throw new RequestError(400, "subjects, raters and keys must be numbers or strings of valid Unicode");
   return `${name}`;
 }
 

@@ -76,8 +76,8 @@ export class FakeClient extends Client {
 
   /** Returns what a node without any earlier votes would. @param {import("./transport.js").Call} call @param {FakeCall} record */
   #respondToRating({ body = "{}", headers = {} }, record) {
-    const { vote, rater, subjects = [] } = JSON.parse(body);
-    const params = { vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
+    const { vote, rater, keys, subjects = [] } = JSON.parse(body);
+    const params = { ...keys, vote, rater, subjects, idempotency_key: headers["Idempotency-Key"], client_address: headers["X-Forwarded-For"] };
     for (const [name, value = ""] of Object.entries(params)) {
       if (`${value}`) record.params[name] = `${value}`;
     }

@@ -137,7 +137,7 @@ export declare class Client {
     usage(limit: string, key: Key): Promise<Bucket[]>;
     /**
      * Casts a vote, or withdraws it with 0. A denial by the voting limit is a result, and an outage throws even if the client fails open.
-     * A vote with a `rater` or an `idempotencyKey` can be repeated after any error.
+     * A vote with a `rater` or an `idempotencyKey` can be repeated after any error. Of the votes that this process casts for one rater, the last one counts.
      * @param {import("./ratings.js").Name} subject @param {1 | -1 | 0} vote @param {import("./ratings.js").Voter} [options]
      */
     vote(subject: import("./ratings.js").Name, vote: 1 | -1 | 0, options?: import("./ratings.js").Voter): Promise<import("./ratings.js").VoteResult>;

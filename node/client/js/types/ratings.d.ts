@@ -30,9 +30,13 @@ export type Voter = {
      */
     idempotencyKey?: string;
     /**
-     * The visitor whose bucket pays for an anonymous vote. Nodes ignore it unless this program is in their `trusted_proxies`.
+     * The visitor, for voting limits by address and for an anonymous vote. Nodes ignore it unless this program has the API token or is in their `trusted_proxies`.
      */
     clientAddress?: string | null;
+    /**
+     * The keys of the voting limits, by their names in the nodes' config. The rater stands in for those that are missing.
+     */
+    keys?: Record<string, Name | null | undefined>;
 };
 export type VoteResult = import("./result.js").Result & {
     rating: Rating | undefined;
@@ -77,10 +81,12 @@ export type Call = import("./transport.js").Call;
  * @typedef {object} Voter
  * @property {Name | null} [rater]  Without one, the vote is anonymous.
  * @property {string} [idempotencyKey]  Makes an anonymous vote safe to repeat. Nodes store it forever, so the client never generates one.
- * @property {string | null} [clientAddress]  The visitor whose bucket pays for an anonymous vote. Nodes ignore it unless this program is in their `trusted_proxies`.
+ * @property {string | null} [clientAddress]  The visitor, for voting limits by address and for an anonymous vote. Nodes ignore it unless this program has the API token or is in their `trusted_proxies`.
+ * @property {Record<string, Name | null | undefined>} [keys]  The keys of the voting limits, by their names in the nodes' config. The rater stands in for those that are missing.
  *
  * @typedef {import("./result.js").Result & {rating: Rating | undefined, changed: boolean}} VoteResult
  *   An allowed vote has a `rating`. `changed` is false if the node already had the vote, possibly from an attempt whose response was lost.
+ *   It is also false if a later vote has overtaken this one, and `rating` then has that vote.
  *
  * @typedef {object} RankingQuery
  * @property {number} [top]  The size of the page, up to 1,000. Default: 10

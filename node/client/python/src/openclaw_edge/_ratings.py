@@ -11,10 +11,15 @@ from uuid import UUID
 from ._calls import decision, to_bytes
 from ._failover import Call, Cluster, Response, Steps, check_key
 from ._types import OutcomeUnknownError, RequestError, Result
+from ._voteclock import VOTE_TIMES
 
 Name = str | int | UUID
 """A subject or a rater, of up to 255 bytes. An integer or a UUID stands for its text."""
 
+VoteKeys = Mapping[str, Name | None]
+"""The keys of the voting limits, by their names in the nodes' config."""
+
+MAX_TIME_CORRECTIONS = 3  # for a time that is out of range, a stored vote, and a second node
 JSON = {"Content-Type": "application/json"}
 
 
@@ -51,10 +56,13 @@ class VoteResult(Result):
     rating: Rating | None = None
     """The rating after the vote, or None if the vote was denied."""
     changed: bool = False
-    """False if the node already had this vote, possibly from an attempt whose response was lost."""
+    """False if the node already had this vote, possibly from an attempt whose response was lost.
+
+    Also false if a later vote has overtaken this one, and `rating` then has that vote.
+    """
 
 
-def vote_call(subject: Name, vote: int, rater: Name | None, key: str | None, address: str | None) -> Call:
+def vote_call(subject: Name, vote: int, rater: Name | None, key: str | None, address: str | None, keys: VoteKeys | None) -> Call:
     if isinstance(vote, bool) or vote not in (1, -1, 0):  # False would withdraw a vote
         raise RequestError(400, "the vote must be 1, -1, or 0 to withdraw a vote")
     check_key(key)
@@ -68,11 +76,28 @@ def vote_call(subject: Name, vote: int, rater: Name | None, key: str | None, add
             raise RequestError(400, "client_address must be one IP address") from None
     path = quote(_text(subject), safe="").replace(".", "%2E")  # proxies remove the segments . and ..
     rater = "" if rater is None else _text(rater)
-    return Call("ratings", path, ("subject",), headers, body=_json(vote=int(vote), rater=rater), idempotent=bool(rater or key))
+    fields: dict[str, object] = {"vote": int(vote), "rater": rater}
+    if keys:
+        fields["keys"] = {name: "" if value is None else _text(value) for name, value in keys.items()}
+    return Call("ratings", path, ("subject",), headers, body=_json(**fields), idempotent=bool(rater or key))
+
+
+def _send_in_order(cluster: Cluster, call: Call) -> Steps[Response]:
+    """Sends a vote with its time, and repeats it if a node shows that clocks differ."""
+    time = VOTE_TIMES.next()
+    corrections = 0
+    while True:
+        call.headers = {**call.headers, "X-RateLimit-Vote-Time": str(time)}
+        response = yield from cluster.send(call)
+        usable = response.headers.get("x-ratelimit-vote-time", "")
+        if corrections == MAX_TIME_CORRECTIONS or not usable.isdecimal() or not VOTE_TIMES.adopt(time, int(usable)):
+            return response
+        time = int(usable)
+        corrections += 1
 
 
 def send_vote(cluster: Cluster, call: Call) -> Steps[VoteResult]:
-    response = yield from cluster.send(call)
+    response = yield from (_send_in_order(cluster, call) if call.idempotent else cluster.send(call))
     if response.status == 200:
         response = Response(200, response.headers, {**response.body, "allowed": True})
     result = decision("", response)
@@ -107,12 +132,12 @@ def _rating(body: Mapping[str, Any]) -> Rating:
 
 def _text(name: object) -> str:
     if isinstance(name, bool) or not isinstance(name, str | int | UUID):
-        raise TypeError(f"a subject or rater must be a string, an integer or a UUID, not {type(name).__name__}")
+        raise TypeError(f"a subject, rater or key must be a string, an integer or a UUID, not {type(name).__name__}")
     text = name if isinstance(name, str) else str(name)
     try:
         text.encode()
     except UnicodeEncodeError:
-        raise RequestError(400, "subjects and raters must be valid Unicode") from None
+        raise RequestError(400, "subjects, raters and keys must be valid Unicode") from None
     return text
 
 

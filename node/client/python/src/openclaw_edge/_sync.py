@@ -377,14 +377,24 @@ class Client:
         return self._run(_calls.usage(self._cluster, limit, key))
 
     def vote(
-        self, subject: Name, vote: int, *, rater: Name | None = None, idempotency_key: str | None = None, client_address: str | None = None
+        self,
+        subject: Name,
+        vote: int,
+        *,
+        rater: Name | None = None,
+        idempotency_key: str | None = None,
+        client_address: str | None = None,
+        keys: _ratings.VoteKeys | None = None,
     ) -> VoteResult:
         """Casts a vote of 1 or -1, or withdraws it with 0. A denial is a result, and an outage raises even if the client fails open.
 
         A vote with a `rater` or an `idempotency_key` can be repeated after any error. Nodes store such a key forever.
-        `client_address` is the visitor whose bucket pays for an anonymous vote, if this program is in the nodes' trusted_proxies.
+        Of the votes that this process casts for one rater, the last one counts.
+
+        `client_address` is the visitor, for voting limits by address and for an anonymous vote, if this program has the API token or
+        is in the nodes' trusted_proxies. `keys` has the other keys of the voting limits. The rater stands in for those that are missing.
         """
-        call = _ratings.vote_call(subject, vote, rater, idempotency_key, client_address)
+        call = _ratings.vote_call(subject, vote, rater, idempotency_key, client_address, keys)
         return self._run(_ratings.send_vote(self._cluster, call))
 
     def ratings(self, subjects: Iterable[Name], *, rater: Name | None = None) -> list[Rating]:

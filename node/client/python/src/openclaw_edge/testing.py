@@ -123,7 +123,10 @@ class _Fake:
         """Returns what a node without any earlier votes would."""
         body = json.loads(send.body or b"{}")
         subjects = body.get("subjects", [])
-        params = body | {
+        keys = body.pop("keys", {})
+        params = {
+            **keys,
+            **body,
             "subjects": ",".join(subjects),
             "idempotency_key": send.headers.get("Idempotency-Key", ""),
             "client_address": send.headers.get("X-Forwarded-For", ""),
