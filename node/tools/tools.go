@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/plan/plancsv"
 	"github.com/openclaw/edge/node/internal/request/netset"
+	"github.com/openclaw/edge/node/internal/support/sheet"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
 
@@ -48,6 +49,15 @@ func Explain(cfg config.Config, name string, r *http.Request) ([]Explanation, er
 
 // CheckTokens returns what is wrong with the tokens that a config names.
 func CheckTokens(c *config.Config) error { return access.Check(c) }
+
+// QuoteInvisible returns an ID as a literal if it has an invisible character, so that an import
+// accepts it. It changes no other ID.
+func QuoteInvisible(id string) string {
+	if _, found := sheet.Invisible(id); found {
+		return sheet.Quote(id, sheet.IsPlainID)
+	}
+	return id
+}
 
 // IsLoopback reports whether HOST or HOST:PORT names only this machine, without a name server.
 func IsLoopback(host string) bool { return netset.IsLoopback(host) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/tools"
 )
 
 // writesCSV reports whether a command supports -o csv.
@@ -35,6 +36,11 @@ func (c *usageCSV) row(keys []string, u *api.Used) []byte {
 	texts := api.Values(u.Key, parts)
 	if texts == nil { // the key was hashed as a whole, so it cannot be split
 		texts = append([]string{u.Key}, make([]string, parts-1)...)
+	}
+	for i, text := range texts {
+		if text != api.NoValue {
+			texts[i] = tools.QuoteInvisible(text)
+		}
 	}
 	if u.Window == "lifetime" {
 		u.ResetsAt = nil

@@ -7,6 +7,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
+func TestUsageCSVQuotesAKeyThatAnImportWouldReject(t *testing.T) {
+	got := formatUsage(t, new(usageCSV), api.UsagePage{Keys: []string{"org"}, Usage: []api.Used{{Limit: "members", Key: "acme\u200b"}}})
+	if !strings.Contains(got, `"""acme\u200b""",members,`) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestUsageCSVHasAnEmptyCellForAMissingValue(t *testing.T) {
 	for _, c := range []struct {
 		names     []string

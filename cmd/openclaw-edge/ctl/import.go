@@ -35,9 +35,10 @@ Unclear cells, such as ? or active, are rejected. An expiry that is empty, "-" o
 31.01.2030, 1/31/2030 and 31 Jan 2030 are accepted, and 01/02/2030 is rejected as ambiguous. A time without a time zone is read as UTC, with
 a warning.
 
-Spreadsheets damage IDs that look like numbers. A customer such as 1.23457E+17 or #N/A is rejected. One such as NULL, 1042.0, 1,234,567 or
-3-Mar is imported with a warning, and so are long numbers that all end in zeros after 15 digits. If such a text is the real ID, or if a word
-such as no is the note of a block, put it in double quotes inside the cell: "#N/A" in a spreadsheet, which is """#N/A""" in the file.`
+Spreadsheets damage IDs that look like numbers. A customer such as 1.23457E+17 or #N/A is rejected, and so is one with an invisible
+character. One such as NULL, 1042.0, 1,234,567 or 3-Mar is imported with a warning, and so are long numbers that all end in zeros after
+15 digits. If such a text is the real ID, or if a word such as no is the note of a block, put it in double quotes inside the cell:
+"#N/A" in a spreadsheet, which is """#N/A""" in the file.`
 }
 
 func (*planImportCmd) Examples() string {

@@ -50,6 +50,11 @@ func plainWords(cell string) string {
 // blockNote interprets a cell of the column "blocked". It returns the note of the block, or "" if
 // the cell lifts the block.
 func blockNote(cell string) (string, error) {
+	if r, found := sheet.Invisible(cell); found {
+		if visible := sheet.Visible(cell); visible != cell && !isNote(visible) { // a word such as "no" would block
+			return "", fmt.Errorf("blocked: the cell contains the invisible character %U; type it again", r)
+		}
+	}
 	words := plainWords(cell)
 	if falseWords[words] || goodStanding[words] || sheet.IsMissing(words) || sheet.IsDash(words) { // fast path for most rows
 		return "", nil

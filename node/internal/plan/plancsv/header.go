@@ -42,7 +42,7 @@ type header struct {
 }
 
 // read reports whether cells are the header: they have a customer column, and a column with
-// something to import. See sheet.Open.
+// something to import. See sheet.Header.
 func (h *header) read(cells []string) (found bool, err error) {
 	h.columns = nil
 	for _, cell := range cells {
@@ -58,6 +58,11 @@ func (h *header) read(cells []string) (found bool, err error) {
 		return false, fmt.Errorf("the header has no customer column; add a column named customer, or one of the keys: %s", list(h.Keys))
 	}
 	return false, nil
+}
+
+// expected describes a valid header.
+func (s Schema) expected() string {
+	return fmt.Sprintf("a column named customer or after a key (%s), and one named plan, blocked or after a limit (%s)", list(s.Keys), list(s.Limits))
 }
 
 // limitField matches column names such as LIMIT.capacity and LIMIT.refill_rate.

@@ -90,7 +90,11 @@ const maxOverrides = 4 * MaxRows
 // number. While reading, it keeps in memory only the rows that change something.
 func Read(in io.Reader, schema Schema) (_ *File, err error) {
 	h := &header{Schema: schema}
-	h.Reader, err = sheet.Open(in, "customer,plan", h.read)
+	format := sheet.Header{Read: h.read, Expected: h.expected()}
+	if len(h.Secrets) == 0 { // a secret key may look like a word
+		format.Redact = api.Redact
+	}
+	h.Reader, err = sheet.Open(in, format)
 	if err != nil {
 		return nil, err
 	}

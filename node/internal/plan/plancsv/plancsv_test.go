@@ -113,7 +113,10 @@ func TestErrorsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                 "the file is empty",
 		"PK\x03\x04\x14\x00":               "sheet as CSV",
-		"acme,pro":                         "the file has no header",
+		"acme,pro":                         `line 1: "acme,pro" names no known column`,
+		"tenant,tier\nacme,daily":          `line 1: "tenant,tier" names no known column; the header needs a column named customer or after a key (org, user)`,
+		"org,plan\nacme\u200b,pro":         "line 2: the customer contains the invisible character U+200B",
+		"org,blocked\nacme,no\u200b":       "line 2: blocked: the cell contains the invisible character U+200B",
 		"title\nname,plan":                 "line 2: the header has no customer column",
 		"org,tier":                         "line 1: the header has no column to import",
 		"org,plan,dayly":                   `line 1: unknown column "dayly"; did you mean "daily"?`,

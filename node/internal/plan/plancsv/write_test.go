@@ -12,7 +12,7 @@ import (
 )
 
 func FuzzWrittenCustomersAreReadBack(f *testing.F) {
-	for _, text := range []string{"acme", "=1+1", "x;=1;", "'=1", "#N/A", "1.23457E+17", "no", "TRUE", "-", "NaN", `"no"`, `"a"`, " a ", "a\r\nb", "\x00", "Total", "a=b,c"} {
+	for _, text := range []string{"acme", "=1+1", "x;=1;", "'=1", "#N/A", "1.23457E+17", "no", "TRUE", "-", "NaN", `"no"`, `"a"`, " a ", "a\r\nb", "\x00", "Total", "a=b,c", "no\u200b", "a\u00a0b"} {
 		f.Add(text, text)
 	}
 	f.Fuzz(func(t *testing.T, id, note string) {

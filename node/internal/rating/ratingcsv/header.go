@@ -25,7 +25,7 @@ type header struct {
 	ignored   []string
 }
 
-// readHeader reports whether cells are the header. See sheet.Open.
+// readHeader reports whether cells are the header. See sheet.Header.
 func (h *header) readHeader(cells []string) (found bool, err error) {
 	names := make([]string, len(cells))
 	for i, cell := range cells {

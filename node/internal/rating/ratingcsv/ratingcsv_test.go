@@ -56,7 +56,10 @@ func TestSpreadsheetVariantsGiveTheSameRows(t *testing.T) {
 func TestErrorsAndWarningsNameTheLine(t *testing.T) {
 	const votes, totals = "Title\nsubject,rater,vote\n\na,ann,1\n", "Title\nsubject,up,down\n\na,1,2\n"
 	for _, c := range [][2]string{
-		{"a,ann,1", "the file has no header"},
+		{"a,ann,1", `line 1: "a,ann,…" names no known column`},
+		{"item,user,thumb\nlatte,ann,up", `line 1: "item,user,thumb" names no known column`},
+		{votes + "\ufeffb,ann,1", "line 5: the subject contains the invisible character U+FEFF"},
+		{votes + "b,a\u00adnn,1", "line 5: the rater contains the invisible character U+00AD"},
 		{"subject,user,vote", `line 1: the header has no column "rater"`},
 		{"subject,rater,vote,deleted", `line 1: unknown column "deleted"`},
 		{"subject,up,dwon", `line 1: the header has no column "down"`},
@@ -115,7 +118,7 @@ func TestTheNumberOfRowsIsLimited(t *testing.T) {
 }
 
 func FuzzAnExportIsReadBackAndHasNoFormula(f *testing.F) {
-	for _, name := range []string{"=1+1", "-x", "'@x", "a;=B1", " a ", "a\r\nb", "\x00", `"a"`, "Total", "#N/A", "1E+5", "subject", "\u00a0"} {
+	for _, name := range []string{"=1+1", "-x", "'@x", "a;=B1", " a ", "a\r\nb", "\x00", `"a"`, "Total", "#N/A", "1E+5", "subject", "\u00a0", "a\u200b", "a\u3164"} {
 		f.Add(name)
 	}
 	f.Fuzz(func(t *testing.T, name string) {

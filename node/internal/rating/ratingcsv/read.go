@@ -98,7 +98,7 @@ func Read(in io.Reader, options Options) (_ *File, err error) {
 		subjects: idColumn{name: "subject", maxBytes: ratings.MaxSubject},
 		raters:   idColumn{name: "rater", maxBytes: crdt.MaxKey, rejectsDamage: !options.AcceptRaters},
 	}
-	if r.Reader, err = sheet.Open(in, bothHeaders, r.readHeader); err != nil {
+	if r.Reader, err = sheet.Open(in, sheet.Header{Read: r.readHeader, Expected: bothHeaders, Redact: api.Redact}); err != nil {
 		return nil, err
 	}
 	if err := r.readRows(); err != nil {

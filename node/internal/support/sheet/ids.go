@@ -26,10 +26,14 @@ var (
 
 const month = `(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)`
 
-// InspectID returns an error for an ID that a spreadsheet has certainly corrupted, and a warning
-// text for a suspicious ID that may be genuine. The text of the error starts with the ID.
+// InspectID returns an error for an ID that a spreadsheet or a paste has certainly corrupted, and a
+// warning text for a suspicious ID that may be genuine. The error continues a sentence such as "the
+// customer", and contains the ID only if it cannot be a secret.
 func InspectID(id string) (doubt string, err error) {
 	const literal = "if it is the real ID, put it in double quotes inside the cell"
+	if r, found := Invisible(id); found {
+		return "", fmt.Errorf("contains the invisible character %U; type it again, or, %s", r, literal)
+	}
 	switch {
 	case len(id) > 32: // this case and the cheap tests below avoid running regular expressions on ordinary IDs
 	case (strings.HasPrefix(id, "#") || strings.HasPrefix(id, "Err:")) && formulaError.MatchString(id):

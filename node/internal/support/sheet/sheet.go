@@ -1,9 +1,11 @@
 // Package sheet reads CSV as spreadsheets save it. The caller knows what the columns mean.
 //
-//	sheet.go    the header row, the delimiter, rows and warnings
-//	text.go     encodings, line endings and the size of a row
-//	ids.go      IDs that a spreadsheet has changed, and literals
-//	numbers.go  whole numbers
+//	sheet.go      the header row, the delimiter, rows and warnings
+//	header.go     the error for a file without a valid header
+//	text.go       encodings, line endings and the size of a row
+//	ids.go        IDs that a spreadsheet has changed, and literals
+//	invisible.go  characters that cannot be seen
+//	numbers.go    whole numbers
 package sheet
 
 import (
@@ -38,49 +40,53 @@ type Reader struct {
 	doubts   int // the number of warnings, including those beyond maxWarnings
 }
 
-// Open reads up to the header: the first line that isHeader accepts when it is split at one of the
-// supported delimiters. If isHeader returns true and an error, the header is invalid. With false,
-// the error says why the line comes close, and is reported if no header follows. Otherwise the
-// error for a missing header shows the example.
-func Open(file io.Reader, example string, isHeader func(cells []string) (bool, error)) (*Reader, error) {
+// Open reads up to the header: the first line that header.Read accepts when it is split at one of
+// the supported delimiters.
+func Open(file io.Reader, header Header) (*Reader, error) {
 	text, err := newTextReader(file)
 	if err != nil {
 		return nil, err
 	}
-	delimiters, empty := ",;\t|", true
-	var closest error
+	delimiters := ",;\t|"
+	var others []candidate
+	var tooWide error
 	for number := 1; number <= maxTitleLines+1; number++ {
 		line, err := text.readLine()
 		if errors.Is(err, io.EOF) {
-			if empty {
-				return nil, errors.New("the file is empty")
+			if len(others) == 0 {
+				return nil, cmp.Or(tooWide, errors.New("the file is empty"))
 			}
 			break
 		}
 		if err != nil {
 			return nil, err
 		}
-		text.rowSize, empty = 0, empty && len(bytes.TrimSpace(line)) == 0
+		text.rowSize = 0
 		if m := separatorLine.FindSubmatch(line); number == 1 && m != nil {
 			delimiters = string(m[1]) + delimiters
 		}
 		for _, delimiter := range delimiters {
 			if bytes.Count(line, []byte(string(delimiter))) >= maxColumns {
-				closest = cmp.Or(closest, fmt.Errorf("line %d: more than %d columns", number, maxColumns))
+				tooWide = cmp.Or(tooWide, fmt.Errorf("line %d: more than %d columns", number, maxColumns))
 				continue
 			}
 			cells, _ := newCSV(bytes.NewReader(line), delimiter).Read() // a title need not be valid CSV
-			switch found, err := isHeader(cells); {
+			switch found, err := header.Read(cells); {
 			case found && err == nil:
 				return &Reader{Delimiter: delimiter, HeaderLine: number, text: text, rows: newCSV(text, delimiter)}, nil
 			case found:
 				return nil, fmt.Errorf("line %d: %w", number, err)
-			case err != nil:
-				closest = cmp.Or(closest, fmt.Errorf("line %d: %w", number, err))
+			case len(bytes.TrimSpace(line)) > 0:
+				c := header.newCandidate(number, string(line), delimiter, cells)
+				c.fault = err
+				others = append(others, c)
 			}
 		}
 	}
-	return nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: "+example))
+	if tooWide != nil || len(others) == 0 {
+		return nil, cmp.Or(tooWide, fmt.Errorf("the first %d lines are blank; the header needs %s", maxTitleLines+1, header.Expected))
+	}
+	return nil, header.missing(others)
 }
 
 func newCSV(text io.Reader, delimiter rune) *csv.Reader {
