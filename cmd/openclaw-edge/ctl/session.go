@@ -107,6 +107,9 @@ func (s *session) chooseNode() error {
 	s.base = base
 	s.who = who
 	s.tokens = findTokens(dir, base)
+	if local != nil {
+		s.tokens.avoidRotation(dir)
+	}
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return nil
 }

@@ -55,6 +55,19 @@ func findTokens(dir, base string) (t tokens) {
 	return t
 }
 
+// avoidRotation replaces the variables that hold two tokens with the operator.token of the local
+// node in dir. Otherwise a command in the node's environment would count as a caller of the old token.
+func (t *tokens) avoidRotation(dir string) {
+	path := filepath.Join(dir, "operator.token")
+	text, _ := config.ReadFile(path) // without it, the variables stay in use
+	own := token{strings.TrimSpace(string(text)), path}
+	for _, used := range []*token{&t.operator, &t.api, &t.read} {
+		if own.text != "" && strings.Contains(os.Getenv(used.from), ",") {
+			*used = own
+		}
+	}
+}
+
 // fromEnv takes the first of two: a node may have the same variable, with the next one in it, too.
 func fromEnv(name string) token {
 	text, _, _ := strings.Cut(os.Getenv(name), ",")

@@ -20,6 +20,10 @@ func (s *Server) newFrontEnds() (err error) {
 		return err
 	}
 	s.metrics = newMetrics(&s.Config)
+	s.metrics.registry.MustRegister(&s.gate.Uses)
+	if s.API.Status != nil {
+		s.API.Status.SetTokens(&s.gate.Uses)
+	}
 	if s.reload, err = newReloader(&s.Config, s.report); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ type Report struct {
 	Summary  string    `json:"summary"`
 	Findings []Finding `json:"findings"` // the most severe one first
 	Missing  []Missing `json:"missing"`
+
+	Rotations []Rotation `json:"rotations,omitempty"` // they do not change the verdict
 }
 
 // Finding is a problem that one or more members report in the same words. Its age is the greatest
@@ -51,6 +53,7 @@ func newReport(all []response) Report {
 			r.Verdict = "incomplete"
 		}
 	}
+	r.Rotations = mergeRotations(all)
 	rank := func(f Finding) int { return slices.Index([]string{"warning", "critical"}, f.Severity) }
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(rank(b), rank(a)) })
 	switch {

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/tokenuse"
 	"github.com/openclaw/edge/node/internal/peerapi"
 )
 
@@ -28,6 +30,8 @@ type Service struct {
 	Stopped  func(node string) bool
 	Call     func(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
 
+	tokens atomic.Pointer[tokenuse.Tracker] // nil: the node has no API
+
 	round   singleflight.Group // its one call owns the fields below
 	peers   []response
 	askedAt time.Time
@@ -36,7 +40,8 @@ type Service struct {
 // response is what a member has said. Its JSON is the response to peerapi.MethodFindings, whose
 // request is empty.
 type response struct {
-	Findings []api.Finding `json:"findings"`
+	Findings  []api.Finding       `json:"findings"`
+	Rotations []tokenuse.Rotation `json:"rotations,omitempty"`
 
 	member  gossip.Member
 	failure string // see Missing.Reason; "" if the member has responded
@@ -44,7 +49,18 @@ type response struct {
 
 // Answer handles a peer's call of peerapi.MethodFindings.
 func (s *Service) Answer([]byte) ([]byte, error) {
-	return json.Marshal(response{Findings: s.Findings()})
+	return json.Marshal(s.own())
+}
+
+// SetTokens adds the use of tokens to this node's reports.
+func (s *Service) SetTokens(t *tokenuse.Tracker) { s.tokens.Store(t) }
+
+func (s *Service) own() response {
+	r := response{Findings: s.Findings(), member: gossip.Member{Node: s.Node}}
+	if tokens := s.tokens.Load(); tokens != nil {
+		r.Rotations = tokens.Rotations()
+	}
+	return r
 }
 
 // Report combines this node's current findings with recent ones of its peers.
@@ -56,8 +72,7 @@ func (s *Service) Report() Report {
 		}
 		return s.peers, nil
 	})
-	own := response{Findings: s.Findings(), member: gossip.Member{Node: s.Node}}
-	return newReport(append([]response{own}, peers.([]response)...))
+	return newReport(append([]response{s.own()}, peers.([]response)...))
 }
 
 // askPeers also asks the members that count as unreachable, because a starting node may not have

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/tokenuse"
 )
 
 func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
@@ -39,6 +41,38 @@ func TestViewersShareOneRoundThatNamesSilentPeers(t *testing.T) {
 		}
 		if calls.Load() != 1 || time.Since(began) != askWithin {
 			t.Errorf("%d calls took %v", calls.Load(), time.Since(began))
+		}
+	})
+}
+
+func TestRotationsShowTheLatestUseOnAnyMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := func(node string) (s *Service, old *tokenuse.Usage) {
+			s = &Service{Node: node, Findings: func() []api.Finding { return nil }, Stopped: func(string) bool { return false }}
+			var tokens tokenuse.Tracker
+			old, _ = tokens.Add("api", "SECRET")
+			s.SetTokens(&tokens)
+			return s, old
+		}
+		self, oldHere := start("self")
+		oldHere.Count()
+		time.Sleep(time.Minute)
+		peer, oldThere := start("peer")
+		time.Sleep(time.Second)
+		oldThere.Count()
+		time.Sleep(time.Second)
+		self.Members = func() []gossip.Member { return []gossip.Member{{Node: "earlier"}, {Node: "peer"}} }
+		self.Call = func(_ context.Context, to gossip.Member, _ gossip.Method, _ []byte) ([]byte, error) {
+			if to.Node == "earlier" {
+				return []byte(`{"findings": []}`), nil
+			}
+			return peer.Answer(nil)
+		}
+		const want = `[{"kind":"api","variable":"SECRET","nodes":["peer","self"],"other_nodes":["earlier"],"observed_ms":2000,` +
+			`"tokens":[{"idle_ms":1000,"node":"peer"},{}]}]`
+		r := self.Report()
+		if got, _ := json.Marshal(r.Rotations); string(got) != want || r.Verdict != "ok" {
+			t.Errorf("%s: got %s", r.Verdict, got)
 		}
 	})
 }

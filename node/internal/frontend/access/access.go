@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/diagnostics/tokenuse"
 )
 
 // Who is who may call a route. Each route says it in one word, and Gate.Ask decides.
@@ -22,7 +23,7 @@ const (
 	Operator              // who has the operator's token
 )
 
-// Gate knows the tokens. Nothing of it changes but said.
+// Gate knows the tokens. Nothing of it changes but said and Uses.
 type Gate struct {
 	Free        Who      // all up to here need none: a take costs one comparison
 	clients     tokenSet // api.token_env; nil: no such setting
@@ -32,20 +33,29 @@ type Gate struct {
 	readersIn   string
 	operatorsIn string
 
+	Uses tokenuse.Tracker
+
 	log  *slog.Logger
 	said rate.Sometimes // logs a refusal
 }
 
 // Accepts reports whether an Authorization header is enough for who, wherever the request comes from.
+// It counts the request for the token that it needed.
 func (g *Gate) Accepts(who Who, authorization string) bool {
 	token := bearer(authorization)
-	return who <= g.Free || who < Operator && g.clients.has(token) || g.operators.has(token) || who == Reads && g.readers.has(token)
+	return who <= g.Free || who < Operator && g.clients.accepts(token) || g.operators.accepts(token) || who == Reads && g.readers.accepts(token)
 }
 
 // IsAPIToken reports whether an Authorization header has the API token. It costs nothing on a node
 // without one.
 func (g *Gate) IsAPIToken(authorization string) bool {
-	return g.clients != nil && authorization != "" && g.clients.has(bearer(authorization))
+	if g.clients == nil || authorization == "" {
+		return false
+	}
+	if g.Free < Open { // Accepts has counted the request
+		return g.clients.find(bearer(authorization)) != nil
+	}
+	return g.clients.accepts(bearer(authorization))
 }
 
 // admit returns nil, or the refusal. here: the node listens on loopback only, and nothing shows that
@@ -89,16 +99,36 @@ func (g *Gate) Ask(who Who, here bool, authorization, peer string) *api.Refusal 
 }
 
 // Credential returns the kind of token in an Authorization header: operator, api or read, or none if it has no valid token.
+// That is a use of the token, because a request without one may be treated differently.
 func (g *Gate) Credential(authorization string) string {
-	switch token := bearer(authorization); {
-	case g.operators.has(token):
-		return "operator"
-	case g.clients.has(token):
-		return "api"
-	case g.readers.has(token):
-		return "read"
+	kind, t := g.identify(authorization)
+	if t != nil {
+		t.usage.Touch()
 	}
-	return "none"
+	return kind
+}
+
+// UsageOf returns the record of the token in an Authorization header, or nil. It is for connections
+// that authenticate once, and must count their later requests.
+func (g *Gate) UsageOf(authorization string) *tokenuse.Usage {
+	if _, t := g.identify(authorization); t != nil {
+		return t.usage
+	}
+	return nil
+}
+
+func (g *Gate) identify(authorization string) (kind string, _ *validToken) {
+	token := bearer(authorization)
+	if t := g.operators.find(token); t != nil {
+		return "operator", t
+	}
+	if t := g.clients.find(token); t != nil {
+		return "api", t
+	}
+	if t := g.readers.find(token); t != nil {
+		return "read", t
+	}
+	return "none", nil
 }
 
 // Whom says who may use what. here: the node listens on loopback only.

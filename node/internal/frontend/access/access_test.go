@@ -32,6 +32,7 @@ func newGate(t *testing.T, c *config.Config) *Gate {
 func TestATokenIsComparedWithoutAllocating(t *testing.T) {
 	c := withTokens(t)
 	c.APIRequireToken = true
+	t.Setenv("TEST_API_TOKEN", clients+","+clients+"-next")
 	g := newGate(t, c)
 	if n := testing.AllocsPerRun(100, func() {
 		if g.admit(Open, false, "Bearer "+clients) != nil {
@@ -39,6 +40,21 @@ func TestATokenIsComparedWithoutAllocating(t *testing.T) {
 		}
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// Without api.require_token, a token still makes a proxy trusted, and a request not anonymous.
+func TestAnOptionalTokenIsUsedToo(t *testing.T) {
+	c := withTokens(t)
+	t.Setenv("TEST_API_TOKEN", clients+","+clients+"-next")
+	g := newGate(t, c)
+	g.IsAPIToken("Bearer " + clients)
+	if idle := g.Uses.Rotations()[0].IdleMS; idle[0] == nil || idle[1] != nil {
+		t.Errorf("after a check: %v", idle)
+	}
+	g.Credential("Bearer " + clients + "-next")
+	if idle := g.Uses.Rotations()[0].IdleMS; idle[1] == nil {
+		t.Errorf("after a take with an idempotency key: %v", idle)
 	}
 }
 
@@ -122,9 +138,9 @@ func TestATokenIsTheSameHoweverItWasSaved(t *testing.T) {
 func TestOnlyTheWholeTokenMatches(t *testing.T) {
 	for _, length := range []int{16, 63, 64, 65, 255, 300} {
 		token := strings.Repeat("a", length)
-		set := tokenSet{digestOf(token)}
+		set := tokenSet{{digest: digestOf(token)}}
 		for _, sent := range []string{token, "", token[1:], token + "a", token + "\x00", token[1:] + "b"} {
-			if got := set.has(bearer("Bearer " + sent)); got != (sent == token) {
+			if got := set.accepts(bearer("Bearer " + sent)); got != (sent == token) {
 				t.Errorf("a token of %d bytes matches %q: %v", length, sent, got)
 			}
 		}

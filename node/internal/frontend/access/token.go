@@ -16,11 +16,17 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/diagnostics/tokenuse"
 )
 
 // tokenSet holds the digests of the tokens that are valid for one purpose: comparing digests tells
 // no length.
-type tokenSet []digest
+type tokenSet []validToken
+
+type validToken struct {
+	digest digest
+	usage  *tokenuse.Usage // nil unless its variable holds two tokens
+}
 
 // digest is a token in a fixed size: its length and its padded text, or 255 and the hash of a token that does not fit.
 type digest [1 + 64]byte
@@ -36,12 +42,25 @@ func digestOf(token string) (d digest) {
 	return d
 }
 
-func (t tokenSet) has(token digest) bool {
-	found := 0
+// find returns the matching token, or nil. It compares all of them, in constant time.
+func (t tokenSet) find(token digest) *validToken {
+	found := -1
 	for i := range t {
-		found |= subtle.ConstantTimeCompare(token[:], t[i][:])
+		found = subtle.ConstantTimeSelect(subtle.ConstantTimeCompare(token[:], t[i].digest[:]), i, found)
 	}
-	return found == 1
+	if found < 0 {
+		return nil
+	}
+	return &t[found]
+}
+
+// accepts reports whether a token is valid, and counts the request if it is.
+func (t tokenSet) accepts(token digest) bool {
+	found := t.find(token)
+	if found != nil {
+		found.usage.Count()
+	}
+	return found != nil
 }
 
 // bearer is the digest of the token in a header Authorization. That of no token is no valid one's.
@@ -69,6 +88,9 @@ func New(c *config.Config, log *slog.Logger) (*Gate, error) {
 	if err := g.read(c); err != nil {
 		return nil, err
 	}
+	g.track("api", c.APITokenEnv, g.clients)
+	g.track("read", c.APIReadTokenEnv, g.readers)
+	g.track("operator", c.AdminTokenEnv, g.operators)
 	if c.APIRequireToken {
 		g.Free = Always
 	}
@@ -77,7 +99,7 @@ func New(c *config.Config, log *slog.Logger) (*Gate, error) {
 		if token, err := operatorToken(path, log); err != nil {
 			log.Warn("cannot write operator.token; operators can authenticate only through admin.token_env", "err", err)
 		} else {
-			g.operators = append(g.operators, digestOf(token))
+			g.operators = append(g.operators, validToken{digest: digestOf(token)})
 			places = append(places, path)
 		}
 	}
@@ -86,6 +108,13 @@ func New(c *config.Config, log *slog.Logger) (*Gate, error) {
 	}
 	g.operatorsIn = strings.Join(places, " or in ")
 	return g, nil
+}
+
+// track records the use of a variable's tokens if there are two.
+func (g *Gate) track(kind, variable string, tokens tokenSet) {
+	if len(tokens) == 2 {
+		tokens[0].usage, tokens[1].usage = g.Uses.Add(kind, variable)
+	}
 }
 
 // Check tells what is wrong with the tokens that a config names.
@@ -113,7 +142,7 @@ func (g *Gate) read(c *config.Config) (err error) {
 		{g.readers, g.operators, c.APIReadTokenEnv, c.AdminTokenEnv, "read usage", "operate the node"},
 		{g.readers, g.clients, c.APIReadTokenEnv, c.APITokenEnv, "read usage", "change usage"},
 	} {
-		if slices.ContainsFunc(pair.one, pair.other.has) {
+		if slices.ContainsFunc(pair.one, func(t validToken) bool { return pair.other.find(t.digest) != nil }) {
 			return fmt.Errorf("%s and %s contain the same token, so anyone allowed to %s could also %s; use different tokens", pair.oneIn, pair.otherIn, pair.weak, pair.couldAsWell)
 		}
 	}
@@ -139,7 +168,7 @@ func envTokens(setting, env string) (all tokenSet, err error) {
 			return nil, fmt.Errorf("%s: %s does not contain a valid token; expected at least 16 printable ASCII characters without spaces (generate one with `openssl rand -hex 32`), "+
 				"or two such tokens separated by a comma", setting, env)
 		}
-		all = append(all, digestOf(token))
+		all = append(all, validToken{digest: digestOf(token)})
 	}
 	return all, nil
 }

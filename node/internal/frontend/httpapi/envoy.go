@@ -18,7 +18,12 @@ func (s *API) envoyJSON(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		return 0, err
 	}
 	ctx := audit.NewContext(r.Context(), s.callerOf(r))
-	status, response, err := s.EnvoyJSON(ctx, body, func(who access.Who) error { return s.authorize(who, w, r) })
+	status, response, err := s.EnvoyJSON(ctx, body, func(who access.Who) error {
+		if who <= access.Open { // the route has checked and counted that
+			return nil
+		}
+		return s.authorize(who, w, r)
+	})
 	if err != nil {
 		return 0, err
 	}

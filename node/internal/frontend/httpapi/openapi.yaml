@@ -639,6 +639,21 @@ components:
             properties:
               node: *string
               reason: {type: string, description: "no_response or stopped."}
+        rotations:
+          type: array
+          description: The variables that hold two tokens.
+          items:
+            type: object
+            properties:
+              kind: {type: string, description: "api, read or operator."}
+              variable: *string
+              nodes: {type: array, items: *string}
+              other_nodes: {type: array, items: *string, description: The members that record no use or have not reported.}
+              observed_ms: {type: integer, description: Since the latest start of one of the nodes.}
+              tokens:
+                type: array
+                description: The last use of each token, in the order of the variable. An empty object means that there was none.
+                items: {type: object, properties: {idle_ms: *integer, node: *string}}
     TopKey:
       type: object
       properties:

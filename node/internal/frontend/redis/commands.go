@@ -79,6 +79,7 @@ func (t *session) admit(c *command, args [][]byte) bool {
 		t.failArity(c.name)
 		return false
 	}
+	t.tokenUsage.Count()
 	if c.who > t.level {
 		if no := t.Gate.Ask(c.who, netset.IsLoopback(t.Address), t.token, t.peer); no != nil {
 			decision.RejectionsOf(t.Limiter).BadToken()

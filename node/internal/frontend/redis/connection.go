@@ -91,16 +91,14 @@ func (t *session) replyAuth(args [][]byte) {
 // authenticate reports whether the token is valid. If not, it appends the error.
 func (t *session) authenticate(token []byte) bool {
 	t.token, t.level = "Bearer "+string(token), t.Gate.Free
-	for _, who := range []access.Who{access.Open, access.Authorized} {
-		if who > t.level && t.Gate.Ask(who, false, t.token, t.peer) == nil {
-			t.level = who
-		}
-	}
-	if t.level < access.Authorized {
+	t.tokenUsage = nil
+	if t.Gate.Ask(access.Authorized, false, t.token, t.peer) != nil {
 		decision.RejectionsOf(t.Limiter).BadToken()
 		t.failWith("WRONGPASS", "invalid API token")
 		return false
 	}
+	t.level = max(t.level, access.Authorized)
+	t.tokenUsage = t.Gate.UsageOf(t.token)
 	return true
 }
 

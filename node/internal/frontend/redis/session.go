@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/diagnostics/tokenuse"
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/frontend/connmem"
 	"github.com/openclaw/edge/node/internal/frontend/drain"
@@ -23,10 +24,11 @@ type session struct {
 	peer       string
 	clientID   int64
 	clientName string
-	token      string     // in the form of an Authorization header: "Bearer TOKEN"
-	level      access.Who // commands up to this level need no further check
-	resp3      bool       // the client speaks RESP3
-	quit       bool       // the connection ends after the current command
+	token      string          // in the form of an Authorization header: "Bearer TOKEN"
+	tokenUsage *tokenuse.Usage // counts the commands that follow AUTH
+	level      access.Who      // commands up to this level need no further check
+	resp3      bool            // the client speaks RESP3
+	quit       bool            // the connection ends after the current command
 	tx         transaction
 
 	start    *startup.Gate // see gate
