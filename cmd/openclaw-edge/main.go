@@ -38,7 +38,7 @@ type flags struct {
 	MaxMemory   string   `env:"OPENCLAW_MAX_MEMORY" placeholder:"SIZE" default:"auto" help:"Memory to stay below, by closing the limits that fill it: a size such as 512MiB, auto to follow the limit of the container, unit or machine, or off (default ${default})."`
 	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`
 	LogFormat   string   `env:"OPENCLAW_LOG_FORMAT" default:"text" enum:"text,json" help:"Log format: text or json (default ${default})."`
-	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file (default: standard error)."`
+	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file, which is opened again after a rotation (default: standard error)."`
 
 	Run     runCmd     `cmd:"" default:"1" group:"Set up and run" help:"Run a node. This is the default command."`
 	Init    initCmd    `cmd:"" help:"Generate the files of a production cluster."`

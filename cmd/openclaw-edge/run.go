@@ -40,7 +40,6 @@ func run(f *flags) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	signal.Ignore(syscall.SIGHUP) // until the node handles it: a reload must not kill a node that waits for DNS
 	err = f.resolveAdvertise(ctx, &c, log, net.DefaultResolver.LookupNetIP)
 	if ctx.Err() != nil {
 		return nil
@@ -182,14 +181,26 @@ func flagsOf(program *cli.Command) *flags {
 	return f
 }
 
+// logger also catches SIGHUP for the rest of the process, so that a reload cannot kill a node that
+// waits for DNS or is stopping.
 func (f *flags) logger() (log *slog.Logger, closeLog func(), err error) {
-	out := os.Stderr
-	if f.LogFile != "" { // it stays open until the process exits: closing it could wait for the disk
-		if out, err = os.OpenFile(f.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644); err != nil {
-			return nil, nil, fmt.Errorf("--log-file: %w", err)
-		}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	if f.LogFile == "" {
+		log, closeLog = f.logTo(os.Stderr)
+		return log, closeLog, nil
 	}
-	log, closeLog = f.logTo(out)
+	file := &logFile{path: f.LogFile}
+	if err := file.open(); err != nil {
+		return nil, nil, fmt.Errorf("--log-file: %w", err)
+	}
+	log, closeLog = f.logTo(file)
+	file.failed = func(err error) { log.Error("cannot reopen --log-file; the log stays in the previous file", "err", err) }
+	go func() {
+		for range hangups { // releases a rotated file even if the node logs nothing
+			file.follow()
+		}
+	}()
 	return log, closeLog, nil
 }
 
