@@ -300,6 +300,9 @@ type Reloaded struct {
 	Restart  bool   `json:"restart,omitempty"`  // something else has changed, for which the node must start again
 	Warnings Lines  `json:"warnings,omitempty"` // those of the file, and how the last change of the limits affects customer data
 
+	RestartFor  Lines `json:"restart_for,omitempty"`  // the names of the settings that need the restart
+	TLSRejected bool  `json:"tls_rejected,omitempty"` // the previous certificate stays active; a warning says why
+
 	StrictUnavailable string `json:"strict_unavailable,omitempty"` // the nodes for which the cluster's first strict limit waits
 }
 

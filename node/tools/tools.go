@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/accesslog/observe"
 	"github.com/openclaw/edge/node/internal/accesslog/replay"
@@ -17,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/frontend/access"
 	"github.com/openclaw/edge/node/internal/plan/plancsv"
 	"github.com/openclaw/edge/node/internal/request/netset"
+	"github.com/openclaw/edge/node/internal/server/control"
 	"github.com/openclaw/edge/node/internal/support/sheet"
 	"github.com/openclaw/edge/node/internal/webhook"
 )
@@ -49,6 +51,15 @@ func Explain(cfg config.Config, name string, r *http.Request) ([]Explanation, er
 
 // CheckTokens returns what is wrong with the tokens that a config names.
 func CheckTokens(c *config.Config) error { return access.Check(c) }
+
+// ErrNoNode is the error of ReloadProcess for a process that is not a node of this release.
+var ErrNoNode = control.ErrNoNode
+
+// ReloadProcess reloads the node with a process ID. Tokens in the caller's environment that differ
+// from the node's count as changes that need a restart.
+func ReloadProcess(ctx context.Context, pid int) (api.Reloaded, error) {
+	return control.Reload(ctx, pid)
+}
 
 // QuoteInvisible returns an ID as a literal if it has an invisible character, so that an import
 // accepts it. It changes no other ID.

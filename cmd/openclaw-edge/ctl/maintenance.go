@@ -107,41 +107,6 @@ func (c *snapshotCmd) Run(s *session) error {
 	return nil
 }
 
-type reloadCmd struct {
-	Force bool `help:"Apply the file even if the cluster has a higher version. Use this to roll back a bad change."`
-}
-
-func (*reloadCmd) Help() string {
-	return `If the limits in the file have a higher version than the cluster's, they become active on all nodes. If the file is invalid, nothing
-changes, and the error gives the line and column.
-
-An edit that would destroy usage of a day or longer, top-ups, plans, blocks or overrides is rejected, even with --force, unless the
-file's list "discard" names the limit. To see an edit's effect beforehand, run "openclaw-edge check NEW --against auto".`
-}
-
-func (*reloadCmd) Examples() string {
-	return `openclaw-edge reload`
-}
-
-func (c *reloadCmd) Run(s *session) error {
-	var body api.Reloaded
-	if _, err := s.ask("POST", fmt.Sprintf("/-/reload?force=%v", c.Force), &body); err != nil {
-		return err
-	}
-	result := fmt.Sprintf("reloaded: the limits in the file have version %d", body.Version)
-	if body.StrictUnavailable != "" {
-		result += ", but " + body.StrictUnavailable
-	}
-	s.say("%s", result)
-	for _, warning := range body.Warnings.List() {
-		s.say("warning: %s", warning)
-	}
-	if body.Restart {
-		s.say("some changes need a restart, and take effect at the next start; the limits and all reloadable settings are applied")
-	}
-	return nil
-}
-
 type forgetCmd struct {
 	Nodes []string `arg:"" name:"node" complete:"members" help:"Names of the nodes to remove, as listed by \"openclaw-edge members\"."`
 	Force bool     `help:"Remove the nodes even if no majority is reachable. If they are only cut off, this stops them and loses their newer data."`

@@ -76,7 +76,7 @@ func TestTheUnitHidesNoMetricThatAlertsNeed(t *testing.T) {
 	}
 }
 
-// The first ExecReload command decides whether the node gets SIGHUP. TestTheDebUnderSystemd runs it
+// The first ExecReload command decides whether the second one runs. TestTheDebUnderSystemd runs it
 // under systemd.
 func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 	tier.Integration(t)
@@ -100,6 +100,15 @@ func TestTheUnitReloadsOnlyAValidConfig(t *testing.T) {
 		if passed := err == nil; passed != c.want {
 			t.Errorf("%s file, %s unit: passed = %v, want %v\n%s", c.file, c.unit, passed, c.want, out)
 		}
+	}
+}
+
+// ProtectSystem=strict makes the other directories of /var/log read-only.
+func TestTheUnitCanWriteTheLogFileThatItSuggests(t *testing.T) {
+	text := deployed(t, "openclaw-edge.service")
+	dir := regexp.MustCompile(`(?m)^LogsDirectory=(\S+)$`).FindStringSubmatch(text)
+	if dir == nil || !strings.Contains(text, "OPENCLAW_LOG_FILE=/var/log/"+dir[1]+"/edge.log") {
+		t.Errorf("the log directory is %q", dir)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/frontend/envoy"
 )
 
-// reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its content
+// reloader reads the configuration file again: on SIGHUP, on request, and when its content
 // or that of an address list changes. A bad file leaves the limits in force, is logged and sets the
 // metric to 0. Limits, gossip keys, voters and the join list, Envoy's rules, the webhook and jwt
 // are reloaded; other changes need a restart, and are logged as such.
@@ -96,7 +96,12 @@ func (r *reloader) now(cause string, force bool) (api.Reloaded, error) {
 
 // onRequest is POST /-/reload.
 func (r *reloader) onRequest(force bool) (api.Reloaded, error) {
-	done, err := r.now("POST /-/reload", force)
+	return r.forOperator("POST /-/reload", force)
+}
+
+// forOperator reloads for a caller who reads the result.
+func (r *reloader) forOperator(cause string, force bool) (api.Reloaded, error) {
+	done, err := r.now(cause, force)
 	if err == nil {
 		done.Warnings = api.LinesOf(append(done.Warnings.List(), r.EditWarnings()...))
 	}
@@ -186,6 +191,8 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.readRevision()
 	}
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: len(pending) > 0}
+	done.RestartFor = api.LinesOf(pending)
+	done.TLSRejected = r.certs != nil && r.certs.fault != ""
 	done.Warnings = withoutLabels(warnings)
 	done.StrictUnavailable = r.StrictObstacle()
 	if done.StrictUnavailable != "" {

@@ -12,7 +12,7 @@
 //	tls*.go         the certificates, and the callers that fail at TLS
 //	reload.go       what a reload does
 //	watch*.go       when a reload happens
-//	systemd.go      Type=notify and the watchdog
+//	systemd.go      Type=notify, ExecReload and the watchdog
 //
 // To add a listener, follow the Redis port:
 //
@@ -134,6 +134,7 @@ func (s *Server) Close() {
 //	grpc watch       health, that stop     when it is done
 //	connections      closing idle ones     with ctx; absent without --max-memory
 //	watch            the file, SIGHUP      with ctx
+//	control          a Unix socket         with ctx; absent in an embedded node
 //	watchdog         systemd's timer       with ctx; absent without systemd
 func (s *Server) Run(ctx context.Context) error {
 	if !hasAPI(s.Settings) {
@@ -143,6 +144,7 @@ func (s *Server) Run(ctx context.Context) error {
 	context.AfterFunc(ctx, s.Stopping)
 	watch := s.reload.watcher()
 	g.Go(func() error { return watch(ctx) })
+	s.acceptReloads(ctx, g)
 	if s.conns != nil {
 		g.Go(func() error { s.conns.Run(ctx); return nil })
 	}

@@ -6,6 +6,10 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/server/control"
 )
 
 // systemd's Type=notify. Without a NOTIFY_SOCKET all of this does nothing; its errors are
@@ -21,6 +25,23 @@ func (s *Server) notifySystemd(state string) {
 // NotifyStillStopping asks for half a minute more: systemd kills only a stop that is silent for longer.
 func (s *Server) NotifyStillStopping() {
 	s.notifySystemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n%s", (30 * time.Second).Microseconds(), daemon.SdNotifyWatchdog))
+}
+
+// acceptReloads serves the unit's ExecReload, unless the process belongs to another program.
+func (s *Server) acceptReloads(ctx context.Context, g *errgroup.Group) {
+	cfg := s.Settings
+	if cfg.NoListen {
+		return
+	}
+	socket := &control.Server{
+		Reload:    func() (api.Reloaded, error) { return s.reload.forOperator("systemctl reload", false) },
+		Variables: []string{cfg.APITokenEnv, cfg.APIReadTokenEnv, cfg.AdminTokenEnv, cfg.Persist.TokenEnv},
+	}
+	if err := socket.Listen(); err != nil {
+		s.Log.Debug("cannot accept reloads by process ID; the reload command will use the HTTP API", "err", err)
+		return
+	}
+	g.Go(func() error { socket.Run(ctx); return nil })
 }
 
 // watchdog tells systemd that the node lives, twice as often as it asks, each time after

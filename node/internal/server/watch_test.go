@@ -50,7 +50,7 @@ func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
 	}
 	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "8", 1)+"region: mars\n")
 	for range 2 { // a caller that asks again hears of it again
-		if a := n.Call(t, "POST", "/-/reload?force=true", ""); a.Text != `{"reloaded":true,"version":8,"restart":true}`+"\n" {
+		if a := n.Call(t, "POST", "/-/reload?force=true", ""); a.Text != `{"reloaded":true,"version":8,"restart":true,"restart_for":["region"]}`+"\n" {
 			t.Errorf("%s %s", a.Status, a.Text)
 		}
 	}

@@ -1393,8 +1393,8 @@ paths:
       parameters: [&force {$ref: "#/components/parameters/force"}]
       responses:
         "200":
-          description: The file is applied. restart says that another changed setting needs a restart.
-          content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, warnings: *strings, strict_unavailable: {type: string, description: The nodes for which the cluster's first strict limit waits.}}}}}
+          description: The file is applied. restart says that the settings in restart_for need a restart, and tls_rejected that the previous certificate stays active.
+          content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, restart_for: *strings, tls_rejected: *boolean, warnings: *strings, strict_unavailable: {type: string, description: The nodes for which the cluster's first strict limit waits.}}}}}
         default: *error
   /-/preview:
     post:

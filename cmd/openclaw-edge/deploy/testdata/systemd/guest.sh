@@ -52,7 +52,8 @@ if [ ! -e /test/takes ]; then
 	fails systemctl reload openclaw-edge
 	chmod 640 $etc/edge.yaml
 	systemctl reload openclaw-edge
-	eventually logged SIGHUP
+	eventually logged 'cause="systemctl reload"'
+	test "$(stat -c %U /var/log/openclaw)" = openclaw-edge
 	exec systemctl reboot
 fi
 
