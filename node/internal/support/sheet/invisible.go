@@ -43,7 +43,8 @@ func Visible(text string) string {
 
 func isInvisible(r rune) bool {
 	const ideographicSpace = '\u3000' // it is twice as wide, and usual in Japanese names
-	if r == '\t' || r == '\n' || r == '\r' || r == ideographicSpace || unicode.Is(unicode.Prepended_Concatenation_Mark, r) {
+	isWide := strings.ContainsRune("\t\n\r", r) || r == ideographicSpace
+	if isWide || unicode.Is(unicode.Prepended_Concatenation_Mark, r) {
 		return false
 	}
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Z, unicode.Other_Default_Ignorable_Code_Point)
