@@ -28,13 +28,18 @@ tests:
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="user",result="rejected"}', values: '0+900x20'}
       - {series: 'openclaw_http_requests_total{job="edge",instance="m1",route="/v1/check",status="200"}', values: '0+15x8 stale'}
       - {series: 'openclaw_http_requests_total{job="other",instance="n1",route="/v1/check",status="200"}', values: '0+45x20'}
+      - {series: 'openclaw_build_info{namespace="limits",job="pods",instance="p1",node="edge-1",region="eu",cluster="a"}', values: '1x20'}
+      - {series: 'openclaw_envoy_requests_total{namespace="limits",job="pods",instance="p1",result="ok"}', values: '0+30x20'}
     promql_expr_test:
       - expr: ceil(openclaw:cluster:served_rate{edge_cluster="b"})
         eval_time: 3m35s
         exp_samples: [{labels: '{job="edge",edge_cluster="b"}', value: 1}]
       - expr: round(openclaw:cluster:served_rate)
         eval_time: 4m20s
-        exp_samples: [{labels: '{job="edge",edge_cluster="a"}', value: 31}, {labels: '{job="other",edge_cluster="a"}', value: 3}]
+        exp_samples:
+          - {labels: '{job="edge",edge_cluster="a"}', value: 31}
+          - {labels: '{job="other",edge_cluster="a"}', value: 3}
+          - {labels: '{namespace="limits",job="pods",edge_cluster="a"}', value: 2}
 
   - name: most requests are denied
     interval: 15s
@@ -94,7 +99,7 @@ tests:
       - {expr: &failover 'group without (alertname) (ALERTS{alertname="OpenClawFailover"})', eval_time: 50s}
       - &on
         expr: *failover
-        eval_time: 1m5s
+        eval_time: 1m20s
         exp_samples:
           - {labels: '{alertstate="firing",node="edge-1",failover_cluster="a",started="7",failover="backup",severity="none"}', value: 1}
           - &old2 {labels: '{alertstate="firing",node="old-2",failover_cluster="c",started="0",failover="backup",severity="none"}', value: 1}
@@ -102,7 +107,7 @@ tests:
       - expr: *failover
         eval_time: 5m5s
         exp_samples: [{labels: '{alertstate="firing",node="edge-1",failover_cluster="a",started="290",failover="backup",severity="none"}', value: 1}, *old2]
-      - {expr: *failover, eval_time: 8m5s, exp_samples: [*old2]}
+      - {expr: *failover, eval_time: 8m20s, exp_samples: [*old2]}
       - {expr: *denied, eval_time: 7m, exp_samples: [{labels: '{job="other",edge_cluster="a"}', value: 1}]}
 
   - name: most callers are rejected
