@@ -36,7 +36,8 @@ type Owed struct {
 
 // Restored returns the bucket that the caller must join with b to restore backup, whose creation
 // time is the parameter made. b and backup must belong to the same window of a quota. If the key
-// has no live bucket, b must be an empty bucket in the first generation of that window.
+// has no live bucket, b must be an empty bucket in the first generation of that window. The
+// result then uses the memory that b has for slots; see MoveInto.
 //
 // A backup that has the same history as b is returned unchanged if nothing is owed. Any other backup
 // adds its usage and top-ups, minus what earlier backups from the same origin have already added.
@@ -67,6 +68,9 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time, owed Owed) Bucket {
 	next := b.Clone()
 	if later < 0 || later == 0 && used <= 0 {
 		return next
+	}
+	if len(b.slots) == 0 {
+		next.slots = b.slots
 	}
 	next.slots = slices.Grow(next.slots, len(backup.slots)+2) // 2 for madeSerial and addedSerial
 	if !next.KeepsSurplus(made.UnixMilli()) {

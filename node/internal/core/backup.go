@@ -128,6 +128,8 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 		return api.Restored{}, err
 	}
 	before := n.dropped.Total()
+	resume := n.storage.PauseSnapshots()
+	defer resume()
 	if err := n.mergeBackup(h, batches); err != nil {
 		return done, api.Refuse("the backup was only partly restored because this node cannot read one of its batches: %v", err)
 	}
@@ -147,6 +149,7 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 			}
 		}
 	}
+	resume()
 	return done, n.commitRestored(ctx, batches)
 }
 

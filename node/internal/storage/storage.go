@@ -99,6 +99,7 @@ type Service struct {
 	isMarked  atomic.Bool   // incompleteFile exists
 	former    atomic.Uint32 // lifecycle.Stored.Former
 	hasBackup atomic.Bool   // see NoteBackup
+	pauses    atomic.Int32  // see PauseSnapshots
 	begun     chan struct{} // closed by Begin
 
 	record record
@@ -135,7 +136,7 @@ func (s *Service) Open() error {
 		Primary: stores.Primary, Shared: stores.Shared, Fallback: stores.Fallback, Disk: stores.Disk,
 		Every: c.Persist.SnapshotEvery, ReconcileEvery: c.Persist.ReconcileEvery,
 		WallAhead: c.WallAhead, State: s.state, Current: s.mayWrite, Heard: s.Hears, Observe: s.observe, SetAside: s.keepAside,
-		Paused: s.awaitsUpgrade, MayShare: s.cfg.MayShare,
+		Paused: s.isPaused, MayShare: s.cfg.MayShare,
 		Checkpoint: s.state.checkpoint, Missing: s.noteMissing, Unusable: s.noteUnusable, Erasures: s.cfg.Accounts.FinishErasures, Logger: s.cfg.Logger.With("part", "persist"),
 	})
 	if err != nil {
@@ -192,6 +193,15 @@ func (s *Service) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return s.awaitLast(done)
 }
+
+// PauseSnapshots suspends the periodic snapshots until resume is called. The journal and Snapshot
+// keep working. While a large backup is merged, each would write all that has been merged so far.
+func (s *Service) PauseSnapshots() (resume func()) {
+	s.pauses.Add(1)
+	return sync.OnceFunc(func() { s.pauses.Add(-1) })
+}
+
+func (s *Service) isPaused() bool { return s.pauses.Load() > 0 || s.awaitsUpgrade() }
 
 // awaitsUpgrade reports whether the stores belong to a cluster that is too old for this node. A
 // founder can learn that after Begin. It may have served by then, so it still saves when it stops.

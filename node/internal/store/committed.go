@@ -15,6 +15,13 @@ type Committed struct {
 	Spread bool // whether this node gossips what the batch adds
 }
 
+func (c *Committed) source() source {
+	if c.Spread {
+		return fromStore
+	}
+	return fromPeer
+}
+
 // MergeCommitted merges a batch that may have been packed under earlier or later limits. A bucket
 // that no limit holds now is set aside, as a stored one is. It returns an error if it could not
 // keep a bucket.
@@ -50,15 +57,15 @@ func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (w
 	}
 	switch {
 	case l == nil:
-		s.receive(r, source(c.Spread))
+		s.receive(r, c.source())
 	case isOutdated(l, keyOf(in)):
 		r = unpack(in)
 		s.describe(&r, nil, 0)
-		s.receive(r, source(c.Spread))
+		s.receive(r, c.source())
 	case s.CaughtUp() && s.mayBeOtherLockout(l, of): // skip the bucket
 	default:
 		l = l.For(string(in.Key))
-		id, learned := s.merge(l, in, source(c.Spread))
+		id, learned := s.merge(l, in, c.source())
 		if learned && order > 0 {
 			s.noteNewer(id)
 		}

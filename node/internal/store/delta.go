@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/limit"
 	"github.com/openclaw/edge/node/internal/replica/delta"
 )
 
@@ -165,8 +166,7 @@ func tombstoneOf(ids ...bucketID) record {
 	return carrierOf(tombstoneName, key)
 }
 
-// walkMarked is like Store.walkStrides, for the buckets of the present delta and those that have
-// changed since.
+// walkMarked is a walker for the buckets of the present delta and those that have changed since.
 func (d deltas) walkMarked(visit func(row), goOn func() bool) {
 	for i := range d.store.shards {
 		var positions []uint32
@@ -197,7 +197,10 @@ func (c *Collection) visit(s *shard, positions []uint32, f func(row)) {
 }
 
 func (d deltas) NewReader() delta.Reader {
-	r := &chainReader{newest: map[bucketID]uint64{}}
+	r := new(chainReader)
+	for i := range r.newest {
+		r.newest[i] = map[bucketID]uint64{}
+	}
 	return func(v delta.Value, load func() error) ([]byte, error) {
 		r.Value = v
 		r.noteOfValue = nil
@@ -211,9 +214,13 @@ func (d deltas) NewReader() delta.Reader {
 // chainReader selects the buckets and records to load from the bases and deltas of one writer. It
 // is nil for a batch that belongs to no chain.
 type chainReader struct {
-	delta.Value                     // the one that is being loaded
-	noteOfValue []byte              // its delta.Request.Note
-	newest      map[bucketID]uint64 // the sequence number of the newest delta with each bucket or its tombstone, and with each hash of a record's ID
+	delta.Value        // the one that is being loaded
+	noteOfValue []byte // its delta.Request.Note
+
+	// newest has the sequence number of the newest delta with each bucket or its tombstone, and with
+	// each hash of a record's ID. It is divided by bucketID.segment, so that the part that a base
+	// needs fits into the CPU's cache.
+	newest [limit.Segments]map[bucketID]uint64
 }
 
 // admits reports whether an entry is a bucket that has to be loaded.
@@ -246,7 +253,7 @@ func (r *chainReader) isNewest(id bucketID) bool {
 	if r == nil {
 		return true
 	}
-	if r.newest[id] > r.Sequence {
+	if r.newest[id.segment()][id] > r.Sequence {
 		return false
 	}
 	if r.IsDelta {
@@ -255,4 +262,7 @@ func (r *chainReader) isNewest(id bucketID) bool {
 	return true
 }
 
-func (r *chainReader) note(id bucketID) { r.newest[id] = max(r.newest[id], r.Sequence) }
+func (r *chainReader) note(id bucketID) {
+	newest := r.newest[id.segment()]
+	newest[id] = max(newest[id], r.Sequence)
+}

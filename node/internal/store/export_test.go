@@ -10,11 +10,12 @@ import (
 // The tests of package store_test reach the store through a limiter.
 
 const (
-	AheadEntries = aheadEntries
-	PosMask      = posMask
-	SetItem      = setItem
-	SlotItem     = slotItem
-	OpenedItem   = openedItem
+	AheadEntries   = aheadEntries
+	OrderedEntries = orderedEntries
+	PosMask        = posMask
+	SetItem        = setItem
+	SlotItem       = slotItem
+	OpenedItem     = openedItem
 )
 
 var Owner = owner
@@ -22,6 +23,10 @@ var Owner = owner
 func (c *Collection) Store() *Store { return c.store }
 
 func (s *Store) ForgetAll() { s.walk(false, func(b row) { s.erase(b) }) }
+
+func (s *Store) Forget(key string) { s.erase(s.lockRow(s.InForce().Find("bench"), key)).unlock() }
+
+func (s *Store) ShardOf(key string) int { return shardNumber(s.hash(key)) }
 
 func (s *Store) Serial() uint32 { return s.serial.Load() }
 

@@ -38,6 +38,10 @@ const (
 	// would have to grow to four times their size in between to fill the node.
 	roomyLoad = 0.25
 	roomyPace = 4
+
+	// Below recountLoad, Measure visits only the new buckets of a shard that has grown. Recounting a
+	// table while it is loaded would visit each bucket about recountShare times.
+	recountLoad = 0.7
 )
 
 // footprint is the size of some buckets in bytes. See memory.Sizes.
@@ -56,10 +60,14 @@ type meter struct {
 	inUse  atomic.Pointer[[]series] // the series that have buckets; unlike the catalog, it needs no lock
 	turn   int                      // the shard to visit even if its number of buckets is the same
 	calls  int                      // of Measure
-	shards [Shards]struct {
-		buckets int32
-		bytes   map[uint32]footprint // by series
-	}
+	shards [Shards]shardSize
+}
+
+// shardSize is the last measurement of a shard.
+type shardSize struct {
+	buckets int32
+	end     uint32               // it covers the positions below this
+	bytes   map[uint32]footprint // by series
 }
 
 // SetBudget must be called before the store is used.
@@ -179,20 +187,27 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	if hasTurn {
 		m.turn = (m.turn + 1) % Shards
 	}
+	hasRoom := !all && s.Budget().Usage().Load < recountLoad
 	sizes := memory.Sizes{Tables: map[memory.Table]int64{}, Besides: map[memory.Table]int64{}, Kept: map[memory.Table]int64{}, IsStarting: !s.CaughtUp()}
 	peers := int64(max(0, len(s.cfg.View().Members)-1))
 	bySeries := map[uint32]footprint{}
 	for i := range s.shards {
 		sh, last := &s.shards[i], &m.shards[i]
 		sh.mu.LockToLook()
-		buckets := sh.live
+		buckets, end := sh.live, sh.next
 		sizes.Spare += int64(sh.spare()) * entryBytes
 		sizes.Added.Own += sh.added.Own
 		sizes.Added.Copied += sh.added.Copied
 		sh.mu.Unlock()
 		hasChanged := max(buckets-last.buckets, last.buckets-buckets) > buckets/recountShare
-		if all || hasChanged || hasTurn && i == m.turn {
-			last.buckets, last.bytes = buckets, s.measure(sh, peers)
+		isDue := all || hasTurn && i == m.turn
+		if isDue || hasChanged {
+			wasOnlyExtended := last.bytes != nil && buckets-last.buckets == int32(end-last.end)
+			if isDue || !hasRoom || !wasOnlyExtended {
+				*last = shardSize{bytes: map[uint32]footprint{}}
+			}
+			s.measure(sh, last, end, peers)
+			last.buckets, last.end = buckets, end
 		}
 		for id, bytes := range last.bytes {
 			bySeries[id] = bySeries[id].plus(bytes)
@@ -228,14 +243,17 @@ func (s *Store) Measure(all bool) memory.Sizes {
 	return sizes
 }
 
-// measure returns the size of a shard's buckets by series.
-func (s *Store) measure(sh *shard, peers int64) map[uint32]footprint {
-	bytes := map[uint32]footprint{}
+// measure adds the buckets at the positions from size.end up to end to size.bytes.
+func (s *Store) measure(sh *shard, size *shardSize, end uint32, peers int64) {
+	bytes := size.bytes
 	last := uint32(overflowSeries) // neighbors tend to be of one series, and the map would double the cost
 	isKept := false                // keepsUsage of that series
 	var sum footprint              // of the buckets that are not in bytes yet
-	for from, more := uint32(0), true; more; from += stride {
-		more = sh.walk(from, func(b row) {
+	for from := size.end; from < end; from += stride {
+		sh.walk(from, func(b row) {
+			if b.pos >= end {
+				return
+			}
 			id := b.series
 			if limit.IsOverflow(b.key()) {
 				id = overflowSeries
@@ -254,7 +272,6 @@ func (s *Store) measure(sh *shard, peers int64) map[uint32]footprint {
 		})
 	}
 	bytes[last] = bytes[last].plus(sum)
-	return bytes
 }
 
 // inUse returns copies of the series that have buckets.

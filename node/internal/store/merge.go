@@ -85,9 +85,13 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 
 // source is where a copy of a bucket comes from. If a stored copy adds anything, the bucket is sent
 // to peers.
-type source bool
+type source uint8
 
-const fromPeer, fromStore source = false, true
+const (
+	fromPeer source = iota
+	fromStore
+	fromBackup // like fromStore, but a new bucket is not journaled, because a restore ends with a snapshot
+)
 
 // merge merges a copy of a bucket into the series of l, which has the capacity and rate of the
 // key's customer. The ID is 0 if nothing was kept.
@@ -124,7 +128,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	}
 	forgaveMine := s.endOverrides(l, key, m.mine)
 	forgaveTheirs := s.endOverrides(l, key, theirs)
-	if from == fromStore && m.mine != nil && m.mine.Mark < theirs.Mark {
+	if from != fromPeer && m.mine != nil && m.mine.Mark < theirs.Mark {
 		s.resave(here) // save the newer copy: if the plan has changed, a restart would refill the older one at the wrong rate
 	}
 
@@ -142,13 +146,15 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 		s.replaceBucket(here, l, theirs)
 	}
 
-	if forgaveMine || forgaveTheirs || learnt && from == fromStore {
+	if forgaveMine || forgaveTheirs || learnt && from != fromPeer {
 		here.touch(dirtyBucket)
 	}
 	if lacks && from == fromPeer {
 		s.echo(here)
 	}
-	if learnt {
+	if learnt && from == fromBackup && m.mine == nil {
+		s.resaveUnjournaled(here)
+	} else if learnt {
 		s.resave(here)
 	}
 	return here, learnt
@@ -180,7 +186,7 @@ func (s *Store) findUnerased(sh *shard, m *merging) (here row, isErased bool) {
 // mayLackPlan reports whether the customer's plan may not have arrived yet. For a stored bucket, it
 // can be in a segment that is loaded later.
 func (s *Store) mayLackPlan(m *merging) bool {
-	return !s.CaughtUp() || m.from == fromStore && m.mine == nil
+	return !s.CaughtUp() || m.from != fromPeer && m.mine == nil
 }
 
 // mergeCopies merges theirs into mine. Its results are those of crdt.Definition.Merge.

@@ -10,7 +10,9 @@ import (
 // RestoreNeed estimates what Collection.Restore would add to the heap.
 func RestoreNeed(c *Collection, batch []byte, made time.Time, theirs crdt.Readings) (need memory.Need) {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
-	_ = eachEntry(&c.loader, batch, func(in *crdt.Entry) { // the restore reports the error
+	in := new(crdt.Entry)
+	_ = eachEntry(&c.loader, batch, func(read *crdt.Entry) { // the restore reports the error
+		*in = *read // reconcile may move the slots to c.newSlots, which the reader must not reuse
 		if l, ok := r.prepare(in); ok && in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
 			need.Data += r.growth(l, in)
 		}

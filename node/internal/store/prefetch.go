@@ -66,8 +66,8 @@ func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 	}
 }
 
-// prefetchEntries reads both cache lines of each entry, and then the keys. The caller holds the
-// locks of their shards.
+// prefetchEntries reads both cache lines of each entry, and then the keys and the slots. The caller
+// holds the locks of their shards.
 func (c *Collection) prefetchEntries(entries []*entry) {
 	var sum uint64
 	for _, e := range entries {
@@ -76,6 +76,9 @@ func (c *Collection) prefetchEntries(entries []*entry) {
 	for _, e := range entries {
 		if e.key() != "" {
 			sum += uint64(e.key()[0])
+		}
+		if slots := e.Slots(); len(slots) > len(e.room) {
+			sum += uint64(slots[0].Writer) + uint64(slots[len(slots)-1].N)
 		}
 	}
 	c.loaded += sum

@@ -100,7 +100,7 @@ func (c *Collection) replay(in *crdt.Entry, made time.Time, clock crdt.Readings)
 		return
 	}
 	c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-	c.load(in, made, clock)
+	c.load(in, made, clock, fromStore)
 	l := c.store.InForce().Find(in.Limit)
 	if l == nil {
 		return

@@ -17,7 +17,7 @@ import (
 // here. Instead, it converts the times in each bucket to this cluster's clocks.
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
-	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
+	return c.eachByShard(batch, func(in *crdt.Entry) {
 		if l, ok := r.prepare(in); ok {
 			r.merge(l, in)
 		}
@@ -112,7 +112,7 @@ func (r *restoring) merge(l *Limit, in *crdt.Entry) {
 		r.reconcileAside(in, owed)
 	}
 	if !outdated {
-		r.load(in, r.made, r.ours)
+		r.load(in, r.made, r.ours, fromBackup)
 		return
 	}
 	aside := unpack(in)
@@ -210,6 +210,8 @@ func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed cr
 	if found {
 		live = b.Clone()
 		live.Advance(&l.Definition, l.Reading())
+	} else {
+		live.MoveInto(c.newSlots[:])
 	}
 	switch {
 	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // the bucket is invalid, and Collection.load drops it

@@ -11,7 +11,7 @@ import (
 // Garbage makes the collector scan the whole table again, which was a third of a large restore.
 // The race detector adds allocations of its own, so this file is built without it.
 func TestRestoreAllocatesLittleForEachBucket(t *testing.T) {
-	const keys = 10_000
+	const keys = 30_000
 	batch := quotaBackup(keys, 1, func(*crdt.Bucket) {})
 	allocations := testing.AllocsPerRun(1, func() {
 		n := quotaNode(t, crdt.Lifetime)
@@ -20,7 +20,7 @@ func TestRestoreAllocatesLittleForEachBucket(t *testing.T) {
 		}
 		wantLevel(t, n, "key-000000000007", 97)
 	})
-	if each := allocations / keys; each > 3.5 {
-		t.Errorf("%.1f allocations for each bucket, want 3: its key, its slots and one copy of them", each)
+	if each := allocations / keys; each > 2.5 {
+		t.Errorf("%.1f allocations for each bucket, want 2: its key and its slots", each)
 	}
 }

@@ -33,6 +33,9 @@ type saver struct {
 	chain  *chainReader // set while Load reads a value of a chain
 	pieces []byte       // see loadPiece
 
+	byShard  *shardOrder  // nil until eachByShard needs it
+	newSlots [8]crdt.Slot // holds the slots of a restored quota until the table has copied them
+
 	replayed replayedRows // set while Load reads a batch from the journal
 }
 
@@ -49,11 +52,13 @@ type rowCopy struct {
 func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
 	for some := range slices.Chunk(which, packAtOnce) {
 		sets := make([]uint64, len(some))
+		var all uint64
 		for k, segment := range some {
 			sets[k] = 1 << segment
+			all |= sets[k]
 		}
 		p := c.newPacking(sets, max, func(k int, batch []byte) error { return emit(some[k], batch) })
-		if err := p.run(ctx, c.store.walkStrides, func(b row) { c.copyRow(b) }); err != nil {
+		if err := p.run(ctx, c.walkSegments(all), func(b row) { c.copyRow(b) }); err != nil {
 			return err
 		}
 	}
@@ -114,7 +119,8 @@ func (p *packing) add(k int, r *record, room int) {
 	}
 }
 
-// walker is Store.walkStrides, or a walk over some of its buckets.
+// A walker calls visit for some buckets, under their shard's lock. After each stride it calls goOn,
+// with no lock held, and stops if that returns false.
 type walker func(visit func(row), goOn func() bool)
 
 // run calls copyRow for the buckets of the walk that belong into a batch, packs the copies, and
@@ -285,7 +291,7 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 			c.reservations.NoteValue(c.origin(number, made, clock))
 		}
 		c.store.handOverCopy(in, c.loader.Edition, c.loader.Set)
-		isNews = c.load(in, made, clock)
+		isNews = c.load(in, made, clock, fromStore)
 	})
 	return cmp.Or(err, invalid)
 }
@@ -308,7 +314,7 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 
 // load merges one bucket of the batch that c.loader has open. The parameter made is when the batch
 // was saved. It returns false if the table is known to have learned nothing.
-func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (learnt bool) {
+func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings, from source) (learnt bool) {
 	s := c.store
 	s.noteEarlier(c.loader.Set)
 	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // no snapshot has single slots
@@ -337,7 +343,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) (
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
 	if l = l.For(keyOf(in)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
 		l.InferStep(in.Bucket.Mark, made, clock)
-		_, learnt = s.merge(l, in, fromStore)
+		_, learnt = s.merge(l, in, from)
 	}
 	return learnt
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/limit"
+	"github.com/openclaw/edge/node/internal/replica/delta"
 )
 
 // family is one of two sets of snapshot segments. Buckets of sliding windows are saved under
@@ -42,6 +43,42 @@ func segmentOf(name, key string) int {
 	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / segmentSpan)
 }
 
+// walkSegments returns a walker for the buckets of a set of segments, in both families. A large
+// table is saved one segment at a time, so the walk must not read the entries of the others.
+func (c *Collection) walkSegments(set uint64) walker {
+	return func(visit func(row), goOn func() bool) {
+		positions := make([]uint32, 0, stride)
+		for i := range c.store.shards {
+			sh := &c.store.shards[i]
+			for from := uint32(1); from != 0; {
+				positions, from = sh.appendInSegments(positions[:0], set, from)
+				c.visit(sh, positions, visit)
+				if !goOn() {
+					return
+				}
+			}
+		}
+	}
+}
+
+// appendInSegments fills dst up to its capacity with the positions of a set of segments, starting
+// at from. It returns the position at which to continue, or 0 at the end.
+func (s *shard) appendInSegments(dst []uint32, set uint64, from uint32) (positions []uint32, next uint32) {
+	s.mu.LockToLook()
+	defer s.mu.Unlock()
+	segments := *s.segments
+	end := min(s.next, from+stride*limit.Segments)
+	for ; from < end && len(dst) < cap(dst); from++ {
+		if set>>(segments[from]-1)&1 == 1 { // for a free entry, the shift overflows
+			dst = append(dst, from)
+		}
+	}
+	if from >= s.next {
+		return dst, 0
+	}
+	return dst, from
+}
+
 // markUnsaved adds segments to those that the next snapshot saves. Code that removes a bucket from
 // its shard's list of changes (shard.dirty) must call it under the shard's lock. So an unsaved
 // change is always either on that list or in Store.unsaved, and takes need not track segments.
@@ -61,6 +98,15 @@ func (s *Store) resave(b row) {
 	var sets segmentSets
 	sets.add(b.entry)
 	s.mark(b)
+	s.markUnsaved(sets)
+}
+
+// resaveUnjournaled is resave for a new bucket that the journal is to skip until it changes again.
+func (s *Store) resaveUnjournaled(b row) {
+	var sets segmentSets
+	sets.add(b.entry)
+	s.changesOf(b).AddTo(delta.Snapshots, b.pos)
+	b.flags |= marked
 	s.markUnsaved(sets)
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestAShardReleasesAndReusesEmptyChunks(t *testing.T) {
 	const count = 40 * chunkSize
-	s := &shard{index: make([]uint64, 16), next: 1}
+	s := &shard{index: make([]uint64, 16), segments: new([]uint8), next: 1}
 	insert := func(key string) row {
 		return s.insert(xxhash.Sum64String(key), new(limit.Counts), newEntry(key, 1, 0, crdt.Bucket{}))
 	}

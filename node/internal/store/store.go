@@ -88,7 +88,7 @@ func New(cfg Config) *Store {
 	s.serial.Store(1)
 	s.publish(holdersOf(new(limit.InForce)))
 	for i := range s.shards {
-		s.shards[i] = shard{index: make([]uint64, 16), next: 1, number: uint32(i)}
+		s.shards[i] = shard{index: make([]uint64, 16), segments: new([]uint8), next: 1, number: uint32(i)}
 	}
 	return s
 }

@@ -53,9 +53,10 @@ type shard struct {
 	newer  map[uint32]bool // see Store.noteNewer
 	added  memory.Added
 
-	refused refusal.Last
-	carried map[uint32]carried
-	_       [16]byte
+	refused  refusal.Last
+	carried  map[uint32]carried
+	segments *[]uint8 // entry.segment by position; see walkSegments. A slice itself would need a fifth line
+	_        [8]byte
 }
 
 // An entry has 128 bytes. A denied take reads only the first 64. The key is not a string field,
@@ -185,6 +186,7 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 		s.next++
 		if int(pos/chunkSize) == len(s.chunks) {
 			s.chunks = append(s.chunks, new([chunkSize]entry))
+			*s.segments = append(*s.segments, make([]uint8, chunkSize)...)
 		}
 	}
 	if int(s.live+1)*4 > len(s.index)*3 {
@@ -194,6 +196,7 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 	from.dirty = e.dirty // the position may still be in s.dirty, and must not be added twice
 	*e = from
 	e.MoveInto(e.room[:])
+	(*s.segments)[pos] = e.segment
 	s.link(tag(hash, e.series), pos)
 	counts.Held.Add(1)
 	s.live++
@@ -239,6 +242,7 @@ func (s *shard) remove(hash uint64, pos uint32) {
 	}
 	s.index[i] = 0
 	*e = entry{dirty: e.dirty}
+	(*s.segments)[pos] = 0
 	delete(s.backup, pos)
 	delete(s.carried, pos)
 	delete(s.echoes, pos)
@@ -261,26 +265,14 @@ const stride = 64
 // A walk always holds one of the 64 locks, so one take in 64 has to wait. If the parameter rests is
 // true, it sleeps half of the time.
 func (s *Store) walk(rests bool, f func(b row)) {
-	began, strides := time.Now(), 0
-	s.walkStrides(f, func() bool {
-		strides++
-		if rests && strides%Shards == 0 {
-			time.Sleep(time.Since(began))
-			began = time.Now()
-		}
-		return true
-	})
-}
-
-// walkStrides is walk, with a call of goOn after each stride, when no lock is held.
-func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 	for from, more := uint32(0), true; more; from += stride {
+		began := time.Now()
 		more = false
 		for i := range s.shards {
 			more = s.shards[i].walk(from, f) || more
-			if !goOn() {
-				return
-			}
+		}
+		if rests {
+			time.Sleep(time.Since(began))
 		}
 	}
 }
@@ -322,7 +314,10 @@ func (s *Store) lockShard(key string) *shard {
 
 // lockRow locks a key's shard, and looks for its bucket.
 func (s *Store) lockRow(l *Limit, key string) row {
-	return s.lockShard(key).find(s.hash(key), l.Series, key)
+	hash := s.hash(key)
+	sh := s.shard(hash)
+	sh.mu.Lock()
+	return sh.find(hash, l.Series, key)
 }
 
 // lock locks a set of shards, which has one bit for each. It always locks in ascending order, which

@@ -82,6 +82,9 @@ func (m *Marks) Add(item uint32) {
 	}
 }
 
+// AddTo records a change for only one track.
+func (m *Marks) AddTo(t Track, item uint32) { m.later[t].Add(item) }
+
 // Next starts a delta, and returns the number of its items.
 func (m *Marks) Next(t Track) int {
 	m.present[t] = m.later[t].Drain(nil, 0)

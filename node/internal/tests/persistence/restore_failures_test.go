@@ -35,6 +35,9 @@ func TestARestoreThatWasNotStoredCanBeRepeated(t *testing.T) {
 		}
 		store.Err.Store(nil)
 		time.Sleep(time.Minute)
+		if values, err := store.List(t.Context(), ""); len(values) == 0 {
+			t.Errorf("the periodic snapshots have not resumed after the restore (%v)", err)
+		}
 		target.Want(another, "^409 .*add --merge")
 		target.Want(restore, `^200 .*"stored":true`)
 		target.WantUsage("org=acme", 30, 5)
