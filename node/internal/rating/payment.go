@@ -61,7 +61,8 @@ func (c *Call) Key(l *limiter.Limit) (k key.Key, err error) {
 	}
 	switch {
 	case hasAny:
-		if k, err = key.FromValues(l.KeySpec, values, nil); lacksAddress {
+		k, err = key.FromValues(l.KeySpec, values, nil)
+		if lacksAddress {
 			err = nil // the payer need not be an address
 		}
 	case key.Fits(l.KeySpec, payer) || payer == "":

@@ -67,7 +67,7 @@ func callNode(t *testing.T, r *http.Request) string {
 }
 
 func ratingRequest(n *process.Node, method, subject, body string) *http.Request {
-	r, _ := http.NewRequest(method, "http://"+n.HTTP+"/v1/ratings/"+subject, strings.NewReader(body)) //nolint:noctx // the node is on loopback
+	r, _ := http.NewRequest(method, "http://"+n.HTTP+"/v1/ratings/"+subject, strings.NewReader(body))
 	return r
 }
 
@@ -120,7 +120,7 @@ func (v voter) changeVotes(random *rand.Rand, nodes []*process.Node) {
 			late = slices.Delete(late, i, i+1)
 		}
 	}
-	for _, r := range late {
+	for _, r := range slices.Backward(late) {
 		callNode(v.t, r)
 	}
 	for _, n := range nodes { // what a node has sent before these votes has arrived with them

@@ -55,7 +55,7 @@ func TestAVoteTakesFromEachLimitOfItsGroup(t *testing.T) {
 				body := fmt.Sprintf(`{"vote":%d,"rater":%q,"keys":{%s}}`, vote, rater, strings.Join(named, ","))
 				w := serve(o, post(subject, body, headers...))
 				if want := map[bool]int{true: 200, false: 429}[counts]; w.Code != want {
-					t.Fatalf("step %d: %s with %v got %d %s, want %d", step, body, headers, w.Code, w.Body, want)
+					o.T.Fatalf("step %d: %s with %v got %d %s, want %d", step, body, headers, w.Code, w.Body, want)
 				}
 				if counts {
 					stored[[2]string{subject, rater}] = vote

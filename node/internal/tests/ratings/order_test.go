@@ -80,7 +80,7 @@ func TestTheVoteWithTheLatestTimeCounts(t *testing.T) {
 					late = slices.Delete(late, k, k+1)
 				}
 			}
-			for _, r := range late {
+			for _, r := range slices.Backward(late) {
 				serve(nodes[random.IntN(3)], r)
 			}
 			time.Sleep(30 * time.Second)
