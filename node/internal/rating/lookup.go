@@ -2,7 +2,6 @@ package rating
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
@@ -80,12 +79,7 @@ func (sub *subject) voteIn(register uint64) int {
 }
 
 func (sub *subject) find(register uint64) (ratings.Vote, bool) {
-	votes := sub.page(register).Votes()
-	i, found := slices.BinarySearchFunc(votes, register, func(v ratings.Vote, rater uint64) int { return cmp.Compare(v.Rater, rater) })
-	if !found {
-		return ratings.Vote{}, false
-	}
-	return votes[i], true
+	return sub.page(register).Get(register)
 }
 
 // stored returns a rater's vote, which may be withdrawn.
@@ -94,9 +88,4 @@ func (sub *subject) stored(at registers) (ratings.Vote, bool) {
 		return vote, true
 	}
 	return sub.find(at.spelled)
-}
-
-// holds reports whether a subject, which may be nil, has a register of the rater.
-func (sub *subject) holds(at registers) bool {
-	return sub != nil && (sub.page(at.normal).Has(at.normal) || sub.page(at.spelled).Has(at.spelled))
 }

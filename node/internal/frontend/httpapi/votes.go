@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"math"
 	"net/http"
 	"net/netip"
 	"strconv"
@@ -38,10 +39,13 @@ type vote struct {
 }
 
 type ballotBody struct {
-	Vote  *int              `json:"vote"`
+	Vote  int               `json:"vote"`
 	Rater string            `json:"rater"`
 	Keys  map[string]string `json:"keys"`
 }
+
+// noVote stays in ballotBody.Vote if the field is missing or null.
+const noVote = math.MinInt
 
 var votes = sync.Pool{New: func() any { return new(vote) }}
 
@@ -93,14 +97,14 @@ func (v *vote) readBallot(rest string) error {
 	if body.err != nil {
 		return body.err
 	}
-	v.fields = ballotBody{}
+	v.fields = ballotBody{Vote: noVote}
 	if err := readJSON(body.data, &v.fields, ballotHelp); err != nil {
 		return err
 	}
-	if v.fields.Vote == nil {
+	if v.fields.Vote == noVote {
 		return api.Refuse("the vote is missing; %s", ballotHelp)
 	}
-	v.Ballot = rating.Ballot{Subject: subject, Vote: *v.fields.Vote, Rater: v.fields.Rater, Keys: v.fields.Keys}
+	v.Ballot = rating.Ballot{Subject: subject, Vote: v.fields.Vote, Rater: v.fields.Rater, Keys: v.fields.Keys}
 	if v.Rater == "" {
 		v.Once = strings.TrimSpace(v.r.Header.Get("Idempotency-Key"))
 		v.counted, _ = v.address()
@@ -125,6 +129,9 @@ func voteTime(r *http.Request) (time.Time, error) {
 
 // HasGone implements rating.Sender. The context shows a canceled stream of HTTP/2.
 func (v *vote) HasGone() bool {
+	if fast, ok := v.w.(interface{ IsOpen() bool }); ok && fast.IsOpen() {
+		return false
+	}
 	return v.r.Context().Err() != nil || startup.HasClosed(connOf(v.w, v.r))
 }
 

@@ -170,7 +170,10 @@ func (r *head) readHeader(text []byte) bool {
 			if !l.read(string(text[:bytes.IndexByte(text, '\n')+1])) {
 				return false
 			}
-			same = same && l.name == name && name != "Host" && name != "Content-Length"
+			same = same && l.name == name && name != "Host"
+			if name == "Content-Length" {
+				r.length = l.length
+			}
 		}
 		text = text[len(l.text):]
 	}

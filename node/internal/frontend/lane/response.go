@@ -14,7 +14,7 @@ import (
 
 // answer is an http.ResponseWriter that buffers the whole response, and encodes it as net/http does.
 type answer struct {
-	conn   net.Conn
+	socket *socket
 	header http.Header
 	status int
 	body   []byte
@@ -52,7 +52,11 @@ func (w *answer) insert(name string, start int) {
 }
 
 // NetConn returns the connection, so that a handler that waits can tell whether the client has gone.
-func (w *answer) NetConn() net.Conn { return w.conn }
+func (w *answer) NetConn() net.Conn { return w.socket.Conn }
+
+// IsOpen reports whether the client is known not to have closed the connection. It is cheaper than
+// asking NetConn, which a handler must still do if the result is false.
+func (w *answer) IsOpen() bool { return w.socket.isOpen() }
 
 func (w *answer) Header() http.Header { return w.header }
 

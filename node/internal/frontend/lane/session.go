@@ -30,9 +30,9 @@ type session struct {
 }
 
 func newSession(l *Listener, c net.Conn) *session {
-	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{conn: c, header: http.Header{}},
+	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{header: http.Header{}},
 		usage: connmem.Of(c), deadline: deadline{c: c, Config: &l.Config}}
-	s.stream = s.socket
+	s.stream, s.out.socket = s.socket, s.socket
 	if l.TLS != nil {
 		s.stream = tls.Server(s.socket, l.TLS)
 	}

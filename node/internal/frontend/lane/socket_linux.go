@@ -88,7 +88,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	case s.seemsEmpty:
 		return 0, unix.EAGAIN
 	}
-	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, s.fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
+	n, errno := s.receive(b, 0)
 	switch {
 	case errno != 0:
 		return 0, errno
@@ -98,6 +98,21 @@ func (s *socket) Read(b []byte) (int, error) {
 	s.reads++
 	s.seemsEmpty = int(n) < len(b) && s.reads > carefulReads
 	return int(n), nil
+}
+
+func (s *socket) receive(b []byte, flags uintptr) (n uintptr, errno syscall.Errno) {
+	n, _, errno = unix.RawSyscall6(unix.SYS_RECVFROM, s.fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), flags, 0, 0)
+	return n, errno
+}
+
+// isOpen reports whether the socket has neither unread data nor an end.
+func (s *socket) isOpen() bool {
+	if !s.direct {
+		return false
+	}
+	var next [1]byte
+	_, errno := s.receive(next[:], unix.MSG_PEEK)
+	return errno == unix.EAGAIN
 }
 
 func (s *socket) Write(b []byte) (int, error) {

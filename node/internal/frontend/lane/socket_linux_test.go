@@ -61,3 +61,34 @@ func TestAConnectionOutlivesTheRecheck(t *testing.T) {
 	io.WriteString(c, check)
 	wantResponse(t, responses)
 }
+
+func TestAHandlerLearnsWhetherItsConnectionIsOpen(t *testing.T) {
+	inner, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	isOpen := make(chan bool)
+	l := Listen(Config{
+		Listener: inner, Paths: []string{"/"}, State: func(net.Conn, http.ConnState) {}, Timeout: time.Minute, Idle: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			isOpen <- w.(*answer).IsOpen()
+			for until := time.Now().Add(10 * time.Second); w.(*answer).IsOpen() && time.Now().Before(until); {
+				time.Sleep(time.Millisecond)
+			}
+			isOpen <- w.(*answer).IsOpen()
+		}),
+	})
+	defer l.Close()
+	c, err := net.Dial("tcp", inner.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	io.WriteString(c, take)
+	if !<-isOpen {
+		t.Error("an open connection is not known to be open")
+	}
+	c.Close()
+	if <-isOpen {
+		t.Error("a closed connection is reported as open")
+	}
+}
