@@ -14,8 +14,7 @@ import (
 // edit of all copies is deliberate. It warns of a valid edit that customers will notice.
 func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	old, _, _ := config.Parse(c.File, []byte(g.Config)) // it was valid, but its secrets may be missing here
-	example, _, _ := config.Parse(c.File, []byte(exampleLimits))
-	isSample := old.LimitsVersion == 1 && reflect.DeepEqual(old.Limits, example.Limits) // its first edit usually precedes the first start
+	isSample := hasSampleLimits(&old) // its first edit usually precedes the first start
 	var harm string
 	switch {
 	case len(old.Limits) == 0: // in an encoding that Parse does not read
@@ -48,6 +47,15 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 		return other != text
 	}
 	return g.object(name, harm, !slices.ContainsFunc(g.before.Nodes, differs))
+}
+
+// hasSampleLimits ignores backups, in which the samples of releases differ.
+func hasSampleLimits(c *config.Config) bool {
+	sample, _, _ := config.Parse(c.File, []byte(exampleLimits))
+	for i := range min(len(sample.Limits), len(c.Limits)) {
+		sample.Limits[i].Backup = c.Limits[i].Backup
+	}
+	return c.LimitsVersion == 1 && reflect.DeepEqual(c.Limits, sample.Limits)
 }
 
 // keepDifferent reports a copy that differs from the cluster's. A node cannot join with one,

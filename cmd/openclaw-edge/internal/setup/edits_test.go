@@ -63,6 +63,15 @@ func TestAnEditThatCustomersWillNoticeWarns(t *testing.T) {
 	}
 }
 
+func TestTheSampleOfTheLastReleaseIsRecognized(t *testing.T) {
+	create(t, Options{Nodes: three})
+	for _, name := range []string{stateFile, "a/edge.yaml", "b/edge.yaml", "c/edge.yaml"} {
+		edit(t, name, ", backup: {capacity: 5, refill_rate: 5/m}", "")
+	}
+	edit(t, "a/edge.yaml", "capacity: 100 ", "capacity: 50 ")
+	warns(t, "if the nodes already run")
+}
+
 func TestHarmfulEditsDoNotSpread(t *testing.T) {
 	t.Setenv(redisPasswordEnv, "hunter2")
 	create(t, Options{Settings: Settings{RedisURL: "redis://redis.example"}, Nodes: three})
