@@ -34,3 +34,12 @@ tests:
       - {expr: *placed, eval_time: 26h}
       - {expr: &nonVoter 'count(openclaw:node:non_voter)', eval_time: 23h, exp_samples: [{value: 1}]}
       - {expr: *nonVoter, eval_time: 26h}
+
+  - name: a former job is superseded for as long as it is remembered
+    interval: 10m
+    input_series:
+      - {series: 'openclaw_build_info{job="former",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x5 stale'}
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '_x6 1x160'}
+    promql_expr_test:
+      - {expr: &superseded 'count(openclaw:job:superseded{job="former"})', eval_time: 23h, exp_samples: [{value: 1}]}
+      - {expr: *superseded, eval_time: 26h}

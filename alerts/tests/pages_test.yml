@@ -163,3 +163,29 @@ tests:
         eval_time: 15m
         exp_samples: [&b {labels: '{job="former",edge_cluster="b"}', value: 1}]
       - {expr: *absent, eval_time: 18m, exp_samples: [*b, {labels: '{job="edge",edge_cluster="a"}', value: 1}]}
+
+  - name: neighbors and other alerts change nothing
+    interval: 15s
+    input_series:
+      # Each cluster is scraped at 3m and 4m30s, and has an unrelated alert. Cluster a serves a fifth of its average then, and b 30%.
+      - {series: 'openclaw_build_info{namespace="limits",job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x24'}
+      - {series: 'openclaw_build_info{namespace="limits",job="edge",instance="m1",node="edge-2",region="eu",cluster="b"}', values: '1x24'}
+      - {series: 'openclaw:cluster:served_rate{namespace="limits",job="edge",edge_cluster="a"}', values: '100x17 20x6'}
+      - {series: 'openclaw:cluster:served_rate{namespace="limits",job="edge",edge_cluster="b"}', values: '100x17 30x6'}
+      - {series: 'openclaw_callers_rejections_total{namespace="limits",job="edge",instance="n1",cause="tls"}', values: '_x12 0 _x5 90000'}
+      - {series: 'openclaw_callers_rejections_total{namespace="limits",job="edge",instance="m1",cause="tls"}', values: '_x12 0 _x5 90000'}
+      - {series: 'openclaw_denials_spread_total{namespace="limits",job="edge",instance="m1"}', values: '_x12 0 _x5 90000'}
+      - {series: 'ALERTS{namespace="limits",job="edge",instance="m1",edge_cluster="b",alertname="Other",alertstate="firing"}', values: '1x24'}
+      # The refill of n1 is low. Its start time ends at 3m, unlike those of m1 and of a namesake in another job.
+      - {series: 'ALERTS{namespace="limits",job="edge",instance="n1",alertname="OpenClawTokenBucketRefillLow",alertstate="firing"}', values: '1x24'}
+      - {series: 'process_start_time_seconds{namespace="limits",job="edge",instance="n1"}', values: '7x12 stale'}
+      - {series: 'process_start_time_seconds{namespace="limits",job="edge",instance="m1"}', values: '8x24'}
+      - {series: 'process_start_time_seconds{namespace="limits",job="other",instance="n1"}', values: '9x24'}
+    promql_expr_test:
+      - expr: &begun 'group by (namespace, alertname, edge_cluster, node, started) (ALERTS{alertname=~"OpenClawFailover|OpenClawMostCallersRejected|OpenClawMostRequestsDenied"})'
+        eval_time: 4m35s
+        exp_samples:
+          - &started {labels: '{namespace="limits",alertname="OpenClawFailover",node="edge-1",started="0"}', value: 1}
+          - {labels: '{namespace="limits",alertname="OpenClawMostCallersRejected",edge_cluster="a"}', value: 1}
+          - {labels: '{namespace="limits",alertname="OpenClawMostRequestsDenied",edge_cluster="b"}', value: 1}
+      - {expr: *begun, eval_time: 5m20s, exp_samples: [*started]}
