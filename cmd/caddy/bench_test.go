@@ -19,6 +19,12 @@ import (
 // BenchmarkProxiedRequest compares the CPU time of a proxied request, in interleaved rounds. Each
 // iteration is one round: use -benchtime 21x.
 func BenchmarkProxiedRequest(b *testing.B) {
+	for _, connections := range []int{32, 128} { // Caddy keeps 32 idle connections by default
+		b.Run(fmt.Sprint("connections=", connections), func(b *testing.B) { benchmarkProxiedRequest(b, connections) })
+	}
+}
+
+func benchmarkProxiedRequest(b *testing.B, connections int) {
 	const limits = "version: 1\nlimits: [{name: per-ip, key: ip, capacity: 1000, refill_rate: 1/m}]\n"
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
 	defer upstream.Close()
@@ -30,15 +36,16 @@ func BenchmarkProxiedRequest(b *testing.B) {
 	}
 	node := process.Start(b, process.Options{Config: limits, Env: oneCore})
 	shipped := strings.NewReplacer("127.0.0.1:8000", "$SITE", "127.0.0.1:8080", node.HTTP, "127.0.0.1:3000", api).Replace(read(b, "cmd/openclaw-edge/deploy/Caddyfile"))
+	shipped = strings.NewReplacer("250ms", "30s", "500ms", "30s").Replace(shipped) // or a busy machine would fail open
 	plain := start(caddyfile(trustLoopback, "reverse_proxy "+api))
 	module := start(caddyfile(edge(""), "openclaw_limit per-ip\nreverse_proxy "+api))
 	file := start("{\n" + trustLoopback + "}\n" + shipped)
 	var plainCosts, moduleRatios, fileRatios []float64
 	round := func() {
-		cost := costOfRequest(plain, false)
+		cost := costOfRequest(plain, connections, false)
 		plainCosts = append(plainCosts, cost*1e6)
-		moduleRatios = append(moduleRatios, costOfRequest(module, true)/cost)
-		fileRatios = append(fileRatios, costOfRequest(file, true, node.PID())/cost)
+		moduleRatios = append(moduleRatios, costOfRequest(module, connections, true)/cost)
+		fileRatios = append(fileRatios, costOfRequest(file, connections, true, node.PID())/cost)
 	}
 	round()
 	plainCosts, moduleRatios, fileRatios = nil, nil, nil // that round has warmed up
@@ -52,10 +59,10 @@ func BenchmarkProxiedRequest(b *testing.B) {
 	}
 }
 
-// costOfRequest sends requests from 2,500 addresses over 32 connections, and returns the CPU
-// seconds that Caddy and the other processes use for one.
-func costOfRequest(c *instance, isLimited bool, others ...int) float64 {
-	const connections, requests = 32, 2500
+// costOfRequest sends requests from 2,500 addresses, and returns the CPU seconds that
+// Caddy and the other processes use for one.
+func costOfRequest(c *instance, connections int, isLimited bool, others ...int) float64 {
+	const requests = 2500
 	transport := &http.Transport{MaxIdleConnsPerHost: connections}
 	defer transport.CloseIdleConnections()
 	pids := append([]int{c.pid}, others...)
