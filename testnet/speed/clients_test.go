@@ -1,7 +1,6 @@
 package speed_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -35,11 +32,11 @@ const (
 	tokenLines = "api: {token_env: " + tokenEnv + "}\n"
 )
 
-// clientCalls has the start of each request in testdata/CLIENT.http: a take, a take that describes
-// an HTTP request as middleware does, a reservation and its settlement.
-var clientCalls = []string{"POST /v1/take/one/", "POST /v1/take/writes", "POST /v1/reserve/", "POST /v1/settle/"}
+// clientCalls has the start of the paths that each client must call: a take, a take that describes
+// an HTTP request as middleware does, a reservation and its settlement. The clients do not report
+// a failed settlement.
+var clientCalls = []string{"/v1/take/one/", "/v1/take/writes", "/v1/reserve/", "/v1/settle/"}
 
-// The real clients stay on the fast path, and send the requests that BenchmarkHTTP replays.
 func TestClientsUseTheFastPath(t *testing.T) {
 	seeds.SkipSlow(t)
 	t.Setenv(tokenEnv, apiToken)
@@ -72,22 +69,7 @@ func TestClientsUseTheFastPath(t *testing.T) {
 					return nil
 				}
 			}
-			sent, err := record(t, at.HTTP, call)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if c.name == "aiohttp" { // its headers depend on its version
-				return
-			}
-			// The scripts lengthen the default timeout for a busy machine. Setting a timeout
-			// instead would change which headers are sent.
-			sent = strings.ReplaceAll(sent, "X-RateLimit-Timeout: 60000\r", "X-RateLimit-Timeout: 250\r")
-			if os.Getenv("OPENCLAW_UPDATE") != "" {
-				writeFile(t, "testdata", c.name+".http", strings.ReplaceAll(sent, "\r\n", "\n"))
-			}
-			if want := strings.Join(recorded(t, c.name), ""); sent != want {
-				t.Errorf("the client sends\n%s\nbut the benchmark sends\n%s\nupdate it with OPENCLAW_UPDATE=1", sent, want)
-			}
+			callOnFastPath(t, at.HTTP, call)
 		})
 	}
 }
@@ -117,7 +99,7 @@ func callFromGo(ctx context.Context, url string) error {
 	if w.Code != http.StatusNotFound { // the middleware refunds a 404
 		return fmt.Errorf("middleware: %d %s", w.Code, w.Body)
 	}
-	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r) // the benchmark replays this take
+	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r)
 	reservation, err := c.Reserve(ctx, "one", user, 5, 0)
 	if err != nil {
 		return err
@@ -132,66 +114,42 @@ func callFromGo(ctx context.Context, url string) error {
 	return errors.Join(settleErr, chargeErr, usageErr, c.Reset(ctx, "one", user))
 }
 
-// recorded returns a client's requests, in the order of clientCalls.
-func recorded(t testing.TB, name string) []string {
-	text, err := os.ReadFile("testdata/" + name + ".http")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return postRequest.FindAllString(strings.ReplaceAll(string(text), "\n", "\r\n"), -1)
-}
-
-var (
-	postRequest  = regexp.MustCompile(`(?s)POST /.*?\r\n\r\n(idempotency_key=openclaw-generated-#+)?`)
-	generatedKey = regexp.MustCompile(`openclaw-generated-([0-9a-f-]{32,36}|[A-Z2-7]{26})`)
-)
-
-// maskKey replaces each random character of a generated idempotency key by #, which settleScript
-// fills in.
-func maskKey(key string) string {
-	const prefix = "openclaw-generated-"
-	return prefix + strings.Repeat("#", len(key)-len(prefix))
-}
-
-var reservationID = regexp.MustCompile(`/v1/settle/[^? ]+`)
-
-// record lets a client call a node through a fast path that has no net/http behind it. It returns
-// the last request of each of clientCalls.
-func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url string) error) (string, error) {
+// callOnFastPath lets a client call a node through a fast path that has no net/http behind it.
+func callOnFastPath(t *testing.T, nodeAddr string, call func(ctx context.Context, url string) error) {
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tap := &tap{Listener: tcp}
-	fast := inside.ListenFast(tap, forwardTo(nodeAddr))
+	var served sync.Map // the elements of clientCalls
+	forward := forwardTo(nodeAddr)
+	fast := inside.ListenFast(tcp, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, start := range clientCalls {
+			if strings.HasPrefix(r.URL.Path, start) {
+				served.Store(start, true)
+			}
+		}
+		forward(w, r)
+	}))
 	var left sync.WaitGroup
-	hasLeft := false
 	left.Go(func() {
 		for c, err := fast.Accept(); err == nil; c, err = fast.Accept() {
-			hasLeft = true
+			request := make([]byte, 4096)
+			n, _ := c.Read(request)
+			t.Errorf("a request has left the fast path:\n%s", request[:n])
 			c.Close()
 		}
 	})
 	err = call(t.Context(), "http://"+tcp.Addr().String())
 	fast.Close()
 	left.Wait()
-	if hasLeft {
-		t.Fatalf("a request has left the fast path:\n%s", tap.streams)
+	if err != nil {
+		t.Fatal(err)
 	}
-	last := make([]string, len(clientCalls))
-	for _, stream := range tap.streams {
-		for _, request := range postRequest.FindAllString(generatedKey.ReplaceAllStringFunc(stream.String(), maskKey), -1) {
-			for i, start := range clientCalls {
-				if strings.HasPrefix(request, start) {
-					last[i] = strings.ReplaceAll(reservationID.ReplaceAllString(request, "/v1/settle/ID"), tcp.Addr().String(), "127.0.0.1:8080")
-				}
-			}
+	for _, start := range clientCalls {
+		if _, ok := served.Load(start); !ok {
+			t.Error("the client has not called", start)
 		}
 	}
-	if err == nil && last[len(last)-1] == "" { // the clients do not report a failed settlement, so check that one was sent
-		err = errors.New("the reservation was not settled")
-	}
-	return strings.Join(last, ""), err
 }
 
 func forwardTo(addr string) http.HandlerFunc {
@@ -212,39 +170,3 @@ func forwardTo(addr string) http.HandlerFunc {
 		_, _ = io.Copy(w, response.Body) // the client reports a short body
 	}
 }
-
-// tap keeps what each connection has received.
-type tap struct {
-	net.Listener
-	mu      sync.Mutex // guards streams until Close
-	closed  bool
-	streams []*bytes.Buffer
-}
-
-func (l *tap) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	stream := new(bytes.Buffer)
-	if !l.closed {
-		l.streams = append(l.streams, stream)
-	}
-	return &tapped{c, io.TeeReader(c, stream)}, nil
-}
-
-func (l *tap) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	return l.Listener.Close()
-}
-
-type tapped struct {
-	net.Conn
-	in io.Reader
-}
-
-func (c *tapped) Read(b []byte) (int, error) { return c.in.Read(b) }

@@ -58,7 +58,7 @@ http {
 
 var (
 	rounds    = flag.Int("rounds", 7, "alternating rounds of BenchmarkHTTP; BenchmarkProxied runs five times as many")
-	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients, and a seventh in BenchmarkProxied")
+	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; a seventh of it in BenchmarkProxied")
 )
 
 // wrkScript sends the requests of 100,000 users in a random order. In the request template, it
@@ -79,35 +79,15 @@ function request()
 	return template:format(users[n], users[n], users[n] %% 1000)
 end`
 
-// settleScript extends wrkScript so that each reservation has its own idempotency key, and is settled.
-const settleScript = `
-local before, after = (%q):match("^(.-)ID(.*)$")
-local masked, ids, key = request, {}, os.time() %% 100000 * 1e8
-local function newKey(mask)
-	key = key + 1
-	return ("%%0" .. #mask .. ".0f"):format(key)
-end
-local function reserve() return (masked():gsub("#+$", newKey)) end
-function request()
-	local id = table.remove(ids)
-	return id and before .. id .. after or reserve()
-end
-function response(status, headers, body)
-	ids[#ids + 1] = body:match('^{"id":"([^"]+)","expires_at"')
-end`
-
 // deployment is a way to run the servers.
 type deployment struct {
-	nodes      int // each in its own region
-	tls, token bool
+	nodes int // each in its own region
+	tls   bool
 }
 
 // BenchmarkHTTP divides the CPU time of a request by that of nginx's limit_req. The servers run on
 // one core, and wrk on the other one with 32 connections. In a cluster, one node gets all requests,
 // and the CPU time is that of all nodes.
-//
-// The rows of the clients replay testdata/CLIENT.http. They also divide a described take, and a
-// reservation together with its settlement, by a plain take.
 func BenchmarkHTTP(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset")
 	const head = " HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n"
@@ -124,35 +104,19 @@ func BenchmarkHTTP(b *testing.B) {
 	} {
 		b.Run(row.name, func(b *testing.B) { row.compare(b, row.request+"\r\n") })
 	}
-	for _, name := range []string{"go", "js", "python"} {
-		b.Run("client-"+name, func(b *testing.B) {
-			b.Setenv(tokenEnv, apiToken)
-			sent := recorded(b, name)
-			ns := deployment{nodes: 1, token: true}.compare(b, sent[0],
-				fmt.Sprintf(wrkScript, sent[1]), fmt.Sprintf(wrkScript, sent[2])+fmt.Sprintf(settleScript, sent[3]))
-			b.ReportMetric(medianRatio(ns[2], ns[1]), "described/plain")
-			b.ReportMetric(2*medianRatio(ns[3], ns[1]), "reserve+settle/plain")
-		})
-	}
 }
 
-// compare runs the servers alternately, and reports the ratio of their CPU time per request. It
-// returns the nanoseconds per request in each round: for nginx, for the nodes, and for a separate
-// set of nodes under each additional wrk script. The build in OPENCLAW_BASELINE, if that is set,
-// comes last.
-func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
+// compare runs the servers alternately, and reports the ratio of their CPU time per request.
+func (d deployment) compare(b *testing.B, request string) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
 	writeFile(b, dir, "cert.pem", cert)
 	writeFile(b, dir, "key.pem", key)
 	servers := []*server{d.startNginx(b, dir), d.startNodes(b, process.Binary(b), dir)}
-	for range more { // each script gets its own nodes, so that it does not pay for the snapshots and garbage of another
-		servers = append(servers, d.startNodes(b, process.Binary(b), dir))
-	}
 	// nginx gets a GET, because its empty_gif directive rejects a POST. Its return directive would
 	// accept one, but skips limit_req.
 	asGet := strings.Replace(request, "POST ", "GET ", 1)
-	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
+	scripts := []string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}
 	baseline := os.Getenv("OPENCLAW_BASELINE")
 	if baseline != "" {
 		servers, scripts = append(servers, d.startNodes(b, baseline, dir)), append(scripts, scripts[1])
@@ -161,20 +125,14 @@ func (d deployment) compare(b *testing.B, request string, more ...string) (ns []
 	if d.nodes > 1 {
 		rest = 500 * time.Millisecond // to finish replicating
 	}
-	if len(more) > 0 {
-		load = max(load/2, time.Second)
-	}
 	measure := func(i int) float64 {
 		return servers[i].cpuPerRequest(b, writeFile(b, dir, "wrk.lua", scripts[i]), load, rest)
 	}
 	for i := range scripts {
-		visit := time.Duration(measure(i) * 100_000) // the time to ask for each user once
-		if strings.Contains(scripts[i], "/v1/settle/") {
-			visit *= 2
-		}
+		visit := time.Duration(measure(i) * 100_000)                                        // the time to ask for each user once
 		servers[i].cpuPerRequest(b, filepath.Join(dir, "wrk.lua"), visit+time.Second, rest) // creates the buckets
 	}
-	ns = make([][]float64, len(scripts))
+	ns := make([][]float64, len(scripts))
 	for round := range *rounds * b.N {
 		for i := range scripts {
 			if round%2 == 1 {
@@ -190,7 +148,6 @@ func (d deployment) compare(b *testing.B, request string, more ...string) (ns []
 	if baseline != "" {
 		b.ReportMetric(medianRatio(ns[1], ns[len(ns)-1]), "of-baseline")
 	}
-	return ns
 }
 
 func medianRatio(a, b []float64) float64 {
@@ -224,9 +181,6 @@ func (d deployment) startNodes(b *testing.B, binary, dir string) *server {
 	s, config := new(server), edgeLimits
 	if d.tls {
 		config += "tls: {cert: cert.pem, key: key.pem}\n"
-	}
-	if d.token {
-		config += tokenLines
 	}
 	file := writeFile(b, dir, "edge.yaml", config)
 	var join []string

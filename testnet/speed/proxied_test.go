@@ -119,7 +119,7 @@ func shippedSite(b *testing.B, name string) string {
 func startSite(b *testing.B, core, site string) *server {
 	dir, addr := b.TempDir(), process.FreeAddr(b)
 	s := &server{url: "http://" + addr}
-	s.startOn(b, core, "nginx", "-p", dir, "-c", writeFile(b, dir, "nginx.conf", fmt.Sprintf(proxyMain, strings.ReplaceAll(site, "127.0.0.1:8000", addr))))
+	s.add(b, onCore(core, "nginx", "-p", dir, "-c", writeFile(b, dir, "nginx.conf", fmt.Sprintf(proxyMain, strings.ReplaceAll(site, "127.0.0.1:8000", addr)))))
 	b.Cleanup(func() {
 		if log, err := os.ReadFile(filepath.Join(dir, "errors.log")); err != nil || len(log) > 0 {
 			b.Errorf("nginx's error log: %v\n%.1000s", err, log)

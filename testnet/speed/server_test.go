@@ -27,11 +27,15 @@ type server struct {
 	children []*program.Child
 }
 
-func (s *server) start(b *testing.B, words ...string) { s.startOn(b, "0", words...) }
+func (s *server) start(b testing.TB, words ...string) { s.add(b, onCore("0", words...)) }
 
-func (s *server) startOn(b *testing.B, core string, words ...string) {
+func onCore(core string, words ...string) *exec.Cmd {
 	cmd := exec.Command("taskset", append([]string{"-c", core}, words...)...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+	return cmd
+}
+
+func (s *server) add(b testing.TB, cmd *exec.Cmd) {
 	child, err := program.Run(cmd)
 	if err != nil {
 		b.Fatal(err)
@@ -67,7 +71,7 @@ func (s *server) cpuPerRequest(b *testing.B, script string, load, rest time.Dura
 }
 
 // cpu returns the CPU time of all threads so far, in nanoseconds.
-func (s *server) cpu(b *testing.B) (sum float64) {
+func (s *server) cpu(b testing.TB) (sum float64) {
 	for _, pid := range s.pids {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 		for _, thread := range threads {
@@ -84,7 +88,7 @@ func (s *server) cpu(b *testing.B) (sum float64) {
 }
 
 // await waits until a URL on loopback returns 200 with a body that matches a pattern.
-func await(b *testing.B, url, pattern string) {
+func await(b testing.TB, url, pattern string) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	nodetest.Eventually(b, url+" responds", func() bool {
 		response, err := client.Get(url)

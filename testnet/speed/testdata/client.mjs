@@ -1,4 +1,4 @@
-// Makes the calls that clients_test.go records. Usage: node client.mjs URL
+// Makes the calls that clients_test.go checks. Usage: node client.mjs URL
 
 import assert from "node:assert";
 import { Client } from "../../../node/client/js/src/index.js";

@@ -1,4 +1,4 @@
-"""Makes the calls that clients_test.go records. Usage: client.py sync|async URL"""
+"""Makes the calls that clients_test.go checks. Usage: client.py sync|async URL"""
 
 import asyncio
 import sys
