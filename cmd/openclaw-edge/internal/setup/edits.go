@@ -14,7 +14,7 @@ import (
 // edit of all copies is deliberate. It warns of a valid edit that customers will notice.
 func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	old, _, _ := config.Parse(c.File, []byte(g.Config)) // it was valid, but its secrets may be missing here
-	isSample := hasSampleLimits(&old) // its first edit usually precedes the first start
+	isSample := hasSampleLimits(&old)                   // its first edit usually precedes the first start
 	var harm string
 	switch {
 	case len(old.Limits) == 0: // in an encoding that Parse does not read

@@ -23,6 +23,7 @@ fail() {
 refuse() {
 	[ "$override" = force ] || [ "$override" = "${2-force}" ] ||
 		fail "$outcome, because $1 To go on anyway, pass --${2-force} to deploy.sh, or the word ${2-force} to install.sh."
+	say "warning: going on, although $1" >&2
 }
 version() { printf '%s %s\n' "$(sha256sum <"$1/$2" | cut -c1-32)" "$2"; }
 has() { printf '%s\n' "$1" | grep -qxF -- "$2"; }
@@ -63,7 +64,7 @@ check_origin() {
 		refuse "the existing $etc/$file was edited on this machine, or is older than what init has recorded. Merge any edit into the directory first." overwrite
 	done
 	for file in $(printf '%s\n' "$known" | cut -d' ' -f2- | uniq); do # for commands that copy only some files
-		if [ -f "$file" ] || [ ! -f "$etc/$file" ] || [ "$file" = $revision ] || has "${deleted-}" "$file"; then continue; fi
+		if [ -f "$file" ] || [ ! -f "$etc/$file" ] || [ "$file" = $revision ] || has "${absent-}" "$file"; then continue; fi
 		! has "$outdated" "$(version "$etc" "$file")" || refuse "this machine has missed a change of $file. Run deploy.sh."
 		is_ours "$file" || say "warning: $etc/$file differs from the directory's, which new nodes get; copy it back" >&2
 	done

@@ -13,18 +13,16 @@ settings() { sed 's/\(^\|[[:space:]]\)#.*//' "$1" | tr -d "\"'\r"; }
 # Alertmanager 0.25 takes the end of the line, and an editor's byte order mark, for a part of a secret.
 trim_secrets() {
 	for file in $(find secrets -type f 2>/dev/null); do
-		[ "$(grep -c '[^[:space:]]' "$file")" = 1 ] || continue
+		[ "$(grep -c '[^[:space:]]' "$file")" -le 1 ] || continue
 		secret=$(LC_ALL=C sed 's/^\xef\xbb\xbf//; s/^[[:space:]]*//; s/[[:space:]]*$//; /^$/d' "$file")
 		printf %s "$secret" >"$file"
 	done
 }
 
-# list_deleted prints the files that were installed from the directory, which no longer has them.
-# Secrets stay, because an operator may keep them on this machine alone.
-list_deleted() {
+# list_absent prints the files that were installed from the directory, which no longer has them.
+list_absent() {
 	[ -f prometheus.yml ] || return 0 # only some files were copied
 	for file in $({ printf '%s\n' "$known" && sed -n "s/^$directory //p" "$etc/.installed" 2>/dev/null; } | cut -d' ' -f2- | sort -u); do
-		case $file in secrets/*) continue ;; esac
 		if [ ! -e "$file" ] && [ -f "$etc/$file" ]; then printf '%s\n' "$file"; fi
 	done
 }
@@ -46,18 +44,35 @@ $(printf '%s\n' "$why" | grep FAILED)
 Correct that, and run init."
 }
 
+# amtool accepts these slips, with which no page arrives.
+check_routes() {
+	templates=$(set +f && cat /dev/null $(settings alertmanager.yml | grep -oE '[^][ ,]+\.tmpl' | sed 's#^/etc/prometheus/##') 2>/dev/null) || true
+	for name in $(settings alertmanager.yml | grep -oE 'template openclaw\.[a-z]+' | cut -d' ' -f2 | sort -u); do
+		case $templates in *"define \"$name\""*) ;; *) refuse "no file that alertmanager.yml lists under templates defines $name." ;; esac
+	done
+	settings alertmanager.yml | grep -qE 'name: *page *$' || return 0
+	for alert in OpenClawSnapshotTooOld OpenClawRegionLost OpenClawRegionCutOff; do
+		receivers=$(amtool config routes test --config.file=alertmanager.yml alertname=$alert severity=critical 2>/dev/null) || return 0
+		has "$(echo "$receivers" | tr , '\n')" page || refuse "alertmanager.yml sends the critical alert $alert to $receivers, and not to the receiver page."
+	done
+}
+
 # Alertmanager reads a secret only when it notifies.
 check_secrets() {
 	missing= can_notify=
 	for file in $(settings alertmanager.yml | grep -oE '_file: *[^ ,}]+' | sed "s#^_file: *##; s#^/etc/prometheus/##" | sort -u); do
-		if [ ! -s "$file" ]; then
+		if [ ! -e "$file" ]; then
 			missing="${missing:+$missing, }$file"
+		elif [ ! -s "$file" ]; then
+			refuse "$file, which alertmanager.yml names, is empty."
+		elif [ "${file%_url}" != "$file" ] && ! grep -qE '^https?://' "$file"; then
+			refuse "$file does not hold a URL that begins with https://."
 		elif [ "$file" != $marker ] && [ "$file" != ca.pem ]; then
 			can_notify=yes
 		fi
 	done
 	[ "$missing" ] || return 0
-	problem="alertmanager.yml names files that are missing or empty: $missing. Write them, or delete the settings that name them."
+	problem="alertmanager.yml names files that are missing: $missing. Write them, or delete the settings that name them."
 	[ "$can_notify" ] || refuse "nobody would be paged: $problem"
 	say "warning: some notifications will fail, because $problem" >&2
 }
@@ -116,7 +131,9 @@ verify() (
 
 reload() {
 	began=$(date +%s.%N)
-	for unit in prometheus prometheus-alertmanager; do systemctl reload $unit || systemctl restart $unit || true; done # verify tells why
+	for unit in prometheus prometheus-alertmanager; do
+		systemctl reload $unit 2>/dev/null || { say "starting $unit" && systemctl restart $unit; } || true # verify tells why
+	done
 }
 
 roll_back() {
@@ -129,10 +146,12 @@ roll_back() {
 case $action in check | alerts) ;; *) fail "the action must be check or alerts" ;; esac
 trim_secrets
 changes=$(list_changes)
-deleted=$(list_deleted)
+absent=$(list_absent)
+deleted=$(echo "$absent" | grep -v ^secrets/) || true # an operator may keep a secret on this machine alone
 rule_files=$(find rules -type f \( -name '*.yml' -o -name '*.yaml' \) -exec grep -l '^[^#]*expr"\?:' {} + 2>/dev/null) || true
 check_origin
 check_files
+check_routes
 check_secrets
 [ "$action" = alerts ] || exit 0
 

@@ -86,7 +86,7 @@ func TestMonitoringDeploysOnlyIfItCanPage(t *testing.T) {
 	const shop = "groups: [{name: shop, rules: [{alert: ShopTooBusy, expr: vector(0) > 1}]}]"
 	put(t, "monitoring/secrets/slack_url", "\ufeffhttp://127.0.0.1:1/slack\r\n")
 	put(t, "monitoring/rules/shop.yml", shop)
-	m.deploy(true, "missing or empty: secrets/pagerduty_key.", "run with these files")
+	m.deploy(true, "missing: secrets/pagerduty_key.", "run with these files")
 	if got := m.read("etc/secrets/slack_url"); got != "http://127.0.0.1:1/slack" || !m.hasRule("ShopTooBusy") {
 		t.Errorf("the secret is %q, or the rule is missing", got)
 	}
@@ -95,6 +95,10 @@ func TestMonitoringDeploysOnlyIfItCanPage(t *testing.T) {
 		{"rules/cluster.yml", "vector(1)", "vector(1", "rules/cluster.yml"},
 		{"alertmanager.yml", "receiver: page\n", "receiver: pager\n", "pager"},
 		{"templates/openclaw.tmpl", "{{ end }}", "", "openclaw.tmpl"},
+		{"alertmanager.yml", "[templates/", "[template/", "defines openclaw."},
+		{"alertmanager.yml", "[severity = critical]", "[severity = critcal]", "to tell, and not to the receiver page"},
+		{"secrets/slack_url", "http://", "", "does not hold a URL"},
+		{"secrets/slack_url", "http://127.0.0.1:1/slack", "", "is empty"},
 		{"prometheus.yml", "rules/*.yml", "rules/shop*.yml", "the previous files are back, because Prometheus does not load rules/"},
 	} {
 		good := tree(t)["monitoring/"+slip[0]]
@@ -109,6 +113,9 @@ func TestMonitoringDeploysOnlyIfItCanPage(t *testing.T) {
 	m.write("etc/rules/shop.yml", shop+" # at night")
 	m.deploy(false, "was edited on this machine")
 	m.write("etc/rules/shop.yml", shop)
+	put(t, "monitoring/secrets/slack_url", "http://127.0.0.1:1/other")
+	run(t, Options{})
+	must(t, os.Remove("prod/monitoring/secrets/slack_url")) // it stays on the machine
 	m.deploy(true, "removed")
 	if m.hasRule("ShopTooBusy") || !m.hasRule("OpenClawWatchdog") {
 		t.Error("the deleted rule is still loaded, or ours are not")
