@@ -23,6 +23,8 @@ import (
 const (
 	callTimeout = 30 * time.Second
 	maxResponse = 64 << 20 // bytes
+
+	pager, forWarnings = "page", "tell" // receivers of the shipped config
 )
 
 // alertmanager is a client of its API v2.
@@ -85,6 +87,7 @@ func (a *alertmanager) post(ctx context.Context, alert map[string]any) error {
 type receiver struct{ Name string }
 
 type alert struct {
+	UpdatedAt time.Time
 	Receivers []receiver
 	Status    struct{ SilencedBy, InhibitedBy []string }
 }
@@ -107,7 +110,7 @@ func (i integration) String() string {
 }
 
 // integrations reads those of the receivers from the config that Alertmanager has loaded. It fails
-// if there are none.
+// if there are none, or if they are those for warnings.
 func (a *alertmanager) integrations(ctx context.Context, receivers []receiver) (all []integration, err error) {
 	var status struct{ Config struct{ Original string } }
 	if err := a.get(ctx, "api/v2/status", nil, &status); err != nil {
@@ -123,11 +126,16 @@ func (a *alertmanager) integrations(ctx context.Context, receivers []receiver) (
 		return nil, fmt.Errorf("cannot read Alertmanager's config: %w", err)
 	}
 	var names []string
+	for _, r := range receivers {
+		names = append(names, r.Name)
+	}
 	for _, r := range config.Receivers {
-		if !slices.Contains(receivers, receiver{r.Name}) {
+		if !slices.Contains(names, r.Name) {
+			if r.Name == pager && slices.Contains(names, forWarnings) {
+				return nil, fmt.Errorf("the alert has gone to the receiver %s, like a warning, and not to %s; check the routes", forWarnings, pager)
+			}
 			continue
 		}
-		names = append(names, r.Name)
 		for _, key := range slices.Sorted(maps.Keys(r.Configs)) {
 			for _, c := range r.Configs[key] {
 				all = append(all, integration{r.Name, strings.TrimSuffix(key, "_configs"), cmp.Or(c.Channel, c.To)})

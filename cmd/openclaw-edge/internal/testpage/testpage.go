@@ -45,6 +45,10 @@ func Send(ctx context.Context, c Config, report io.Writer) error {
 	if err != nil {
 		return err
 	}
+	lastHeard, err := watchdogTime(ctx, am)
+	if err != nil {
+		return err
+	}
 	integrations, err := post(ctx, am, c.Labels)
 	if err != nil {
 		return err
@@ -60,13 +64,12 @@ func Send(ctx context.Context, c Config, report io.Writer) error {
 			failed = append(failed, i.kind)
 		}
 	}
-	if len(failed) < len(integrations) {
-		fmt.Fprintf(report, "Check that the person on call has got the page. It resolves in %d minutes.\n", lasts/time.Minute)
-	}
 	if len(failed) > 0 {
 		return fmt.Errorf("the page has not reached %s; Alertmanager's log has the cause", strings.Join(slices.Compact(failed), " or "))
 	}
-	return awaitWatchdog(ctx, am, deadline, report)
+	fmt.Fprintf(report, "Check that the person on call has got the page. It resolves in %d minutes.\n", lasts/time.Minute)
+	fmt.Fprintln(report, "Waiting for the next alert from Prometheus, which sends one about every minute.")
+	return awaitWatchdog(ctx, am, lastHeard, deadline)
 }
 
 // post sends the alert, and returns the integrations that it is routed to.
@@ -141,19 +144,27 @@ func await(ctx context.Context, am *alertmanager, all []integration, before map[
 	}
 }
 
-// awaitWatchdog covers the part of a real page's path that the test alert skips. After a start,
-// Prometheus can take over a minute to deliver its first alert.
-func awaitWatchdog(ctx context.Context, am *alertmanager, deadline time.Time, report io.Writer) error {
-	for try := 0; ; try++ {
-		found, err := am.alerts(ctx, "alertname", "OpenClawWatchdog")
-		switch {
-		case err != nil || len(found) > 0:
+// awaitWatchdog covers the part of a real page's path that the test alert skips. The watchdog
+// outlasts its Prometheus by minutes, so it must arrive again.
+func awaitWatchdog(ctx context.Context, am *alertmanager, lastHeard, deadline time.Time) error {
+	for ; ; time.Sleep(pollEvery) {
+		heard, err := watchdogTime(ctx, am)
+		if err != nil || heard.After(lastHeard) {
 			return err
-		case time.Now().After(deadline):
-			return errors.New("real alerts would not page, because Alertmanager gets no OpenClawWatchdog from Prometheus; check rule_files and alerting in prometheus.yml")
-		case try == 0:
-			fmt.Fprintln(report, "Waiting for an alert from Prometheus.")
 		}
-		time.Sleep(pollEvery)
+		if time.Now().After(deadline) {
+			return errors.New("real alerts would not page, because Alertmanager gets no OpenClawWatchdog; check that Prometheus runs, and its rule_files and alerting")
+		}
 	}
+}
+
+// watchdogTime returns when Alertmanager last got the watchdog, by its own clock, or zero.
+func watchdogTime(ctx context.Context, am *alertmanager) (latest time.Time, err error) {
+	found, err := am.alerts(ctx, "alertname", "OpenClawWatchdog")
+	for _, a := range found {
+		if a.UpdatedAt.After(latest) {
+			latest = a.UpdatedAt
+		}
+	}
+	return latest, err
 }

@@ -84,8 +84,17 @@ func (s *site) post(path, body string) {
 	response.Body.Close()
 }
 
+const watchdog = `[{"labels": {"alertname": "OpenClawWatchdog"}}]`
+
+// connectPrometheus sends the watchdog again and again, until the test ends.
 func (s *site) connectPrometheus() {
-	s.post("alerts", `[{"labels": {"alertname": "OpenClawWatchdog"}}]`)
+	var sender sync.WaitGroup
+	s.t.Cleanup(sender.Wait)
+	sender.Go(func() {
+		for ; s.t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+			s.post("alerts", watchdog)
+		}
+	})
 }
 
 // send expects an error with the text failure, if any, and those lines in the report.
@@ -107,7 +116,10 @@ func TestEachRunPagesAndStartsNoFailover(t *testing.T) {
 	s := start(t, "key", "")
 	am, err := newAlertmanager(s.url)
 	must(t, err)
-	if err := awaitWatchdog(t.Context(), am, time.Time{}, io.Discard); !strings.Contains(fmt.Sprint(err), "no OpenClawWatchdog") {
+	s.post("alerts", watchdog) // from a Prometheus that has stopped since
+	lastHeard, err := watchdogTime(t.Context(), am)
+	must(t, err)
+	if err := awaitWatchdog(t.Context(), am, lastHeard, time.Time{}); !strings.Contains(fmt.Sprint(err), "no OpenClawWatchdog") {
 		t.Error("without Prometheus:", err)
 	}
 	s.connectPrometheus()
@@ -134,6 +146,9 @@ func TestAPageThatDoesNotArriveIsAnError(t *testing.T) {
 
 	s = start(t, "key", `|    pagerduty_configs:\n(      .*\n)+    slack_configs: .*\n`)
 	s.send("its receiver page has no integration")
+
+	s = start(t, "key", `|    - matchers: \[severity = critical]\n.*\n`)
+	s.send("like a warning")
 }
 
 func TestAnotherProgramGetsNoAlert(t *testing.T) {
