@@ -10,6 +10,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -20,6 +21,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -45,10 +47,23 @@ func socketName(pid int) string { return fmt.Sprintf("@openclaw-edge/reload/%d",
 
 func digestOf(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 
+// startVariables returns the variables of this process that can stand for a node's flags. Those
+// that tell a command how to reach a node cannot.
+func startVariables() (names []string) {
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		isForCommands := name == "OPENCLAW_ADDR" || strings.HasPrefix(name, "OPENCLAW_TLS_")
+		if strings.HasPrefix(name, "OPENCLAW_") && !isForCommands {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Server accepts the reloads of this process.
 type Server struct {
 	Reload    func() (api.Reloaded, error)
-	Variables []string // the names of environment variables whose changes need a restart; "" is ignored
+	Variables []string // besides those of startVariables, the ones whose changes need a restart; "" is ignored
 
 	listener *net.UnixListener
 	digests  map[string]string // of Variables
@@ -60,7 +75,7 @@ func (s *Server) Listen() (err error) {
 		return errors.ErrUnsupported
 	}
 	s.digests = map[string]string{}
-	for _, name := range s.Variables {
+	for _, name := range append(startVariables(), s.Variables...) {
 		if name != "" {
 			s.digests[name] = digestOf(os.Getenv(name))
 		}
@@ -117,12 +132,14 @@ func Reload(ctx context.Context, pid int) (api.Reloaded, error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var r result
 	if err := json.NewDecoder(io.LimitReader(conn, maxResult)).Decode(&r); err != nil {
-		return api.Reloaded{}, fmt.Errorf("the node has not said whether it has reloaded; see its log: %w", errors.Join(ctx.Err(), err))
+		return api.Reloaded{}, fmt.Errorf("the node has not said whether it has reloaded; see its log: %w", cmp.Or(ctx.Err(), err))
 	}
 	if r.Error != "" {
 		return api.Reloaded{}, errors.New(r.Error)
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
+	names := slices.AppendSeq(startVariables(), maps.Keys(r.Variables))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		if value, isSet := os.LookupEnv(name); isSet && digestOf(value) != r.Variables[name] {
 			r.Restart = true
 			r.RestartFor = api.LinesOf(append(r.RestartFor.List(), name))

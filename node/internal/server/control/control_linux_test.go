@@ -29,6 +29,12 @@ func TestAChangedVariableNeedsARestart(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", value, got, err)
 		}
 	}
+	t.Setenv("TEST_TOKEN", "old")
+	t.Setenv("OPENCLAW_ADDR", "for the command")
+	t.Setenv("OPENCLAW_LOG_FILE", "new")
+	if got, err := Reload(ctx, os.Getpid()); got.RestartFor != "OPENCLAW_LOG_FILE" || err != nil {
+		t.Errorf("got %+v, %v", got, err)
+	}
 }
 
 func TestASocketOfAnotherProcessIsNoNode(t *testing.T) {
