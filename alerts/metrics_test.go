@@ -70,6 +70,7 @@ var labelValues = map[string]string{
 	"envoy_unmatched_total missing":         "`domain`; `descriptor` (no rule matches); `limit`",
 	"redis_requests_total result":           "`ok`; `denied`; `unauthorized`; `error`",
 	"callers_rejected cause":                "`token`; `unknown_limit`; `tls`",
+	"denials_spread_total cause":            "`limit`; `ban` (a limit with `count_when`, or a lockout)",
 	"callers_rejections_total cause":        "`token`; `unknown_limit`; `tls`",
 	"cluster_members state":                 "`alive`; `unreachable`",
 	"cluster_refill_speed policy":           "`quorum`; `share`; `open`",

@@ -76,7 +76,7 @@ func (r rollout) metrics(p pod, now int) map[string]int {
 		`openclaw_strict_waiting_for_data{`:                 1 - ready,
 		`openclaw_strict_max_buckets{`:                      1000,
 		`openclaw_strict_no_room_total{`:                    0,
-		`openclaw_denials_spread_total{`:                    0,
+		`openclaw_denials_spread_total{cause="limit",`:      0,
 		`openclaw_callers_rejections_total{cause="tls",`:    0,
 		`openclaw_journal_healthy{`:                         1,
 		`openclaw_snapshot_interval_seconds{`:               10,

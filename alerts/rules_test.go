@@ -164,6 +164,7 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawStoreFallbackFailing":       7 * time.Minute,  // a reconciliation, its retry, and a scrape
 		"OpenClawNodeDown":                   time.Minute,      // the longer window only counts failed scrapes
 		"OpenClawFailover":                   2 * time.Minute,  // the promise of the alert that it follows
+		"OpenClawMostRequestsDenied":         2 * time.Minute,  // the window of its recording rules
 		"OpenClawMostCallersRejected":        2 * time.Minute,  // its hour is memory, no delay
 		"OpenClawTokenBucketEmpty":           30 * time.Second,
 		"OpenClawTokenBucketRejectionSpike":  3 * time.Minute, // the window of its recording rules

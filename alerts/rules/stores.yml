@@ -58,7 +58,7 @@ groups:
 
       # Measures from the last success, or from process start if there was none (the metric is then 0).
       # With the default interval of 10s, the threshold is one minute. A snapshot that was recent at the last scrape
-      # does not count, because that scrape can itself be a minute old at every evaluation.
+      # does not count, because that scrape can itself be a minute old at every evaluation. A full disk already pages for the journal.
       - alert: OpenClawSnapshotTooOld
         expr: |
           (
@@ -69,7 +69,7 @@ groups:
               unless timestamp(openclaw_snapshot_last_success_timestamp_seconds) - openclaw_snapshot_last_success_timestamp_seconds
                 < 3 * openclaw_snapshot_interval_seconds
           ) * on (job, instance) group_left (node, region, edge_cluster) openclaw:node:info_with_namespace
-            unless on (job, instance) openclaw:node:loading
+            unless on (job, instance) (openclaw:node:loading or ALERTS{alertname="OpenClawJournalFailing"})
         for: 2m
         keep_firing_for: 4m
         labels:

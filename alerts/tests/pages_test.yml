@@ -50,27 +50,28 @@ tests:
       - *m1
       - *o1
       - &serves1 {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="api",result="allowed"}', values: '0+15x80'}
-      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1"}', values: '0x19 39+39x19 780x40'}
-      - {series: 'openclaw_denials_spread_total{job="edge",instance="n2"}', values: '0x19 30+30x19 600x40'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1",cause="limit"}', values: '0x19 39+39x19 780x40'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n2",cause="limit"}', values: '0x19 30+30x19 600x40'}
       - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="api",reason="rate_limited"}', values: '0+39x80'}
       - {series: 'openclaw_denials_total{job="edge",instance="n1",bucket="login",reason="rate_limited"}', values: '0+1x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="m1",bucket="api",result="allowed"}', values: '0+15x80'}
-      - {series: 'openclaw_denials_spread_total{job="edge",instance="m1"}', values: '0x19 66+66x60'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="m1",cause="limit"}', values: '0x19 66+66x60'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="m1",cause="ban"}', values: '0x19 900+900x60'}
       - {series: 'openclaw_denials_total{job="edge",instance="m1",bucket="search",reason="rate_limited"}', values: '0+66x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="other",instance="n1",bucket="api",result="allowed"}', values: '0+15x80'}
-      - {series: 'openclaw_denials_spread_total{job="other",instance="n1"}', values: '0x19 9000+9000x2 27001+1x57'}
+      - {series: 'openclaw_denials_spread_total{job="other",instance="n1",cause="limit"}', values: '0x19 9000+9000x2 27001+1x57'}
     promql_expr_test:
-      - {expr: &denied 'group by (job, edge_cluster) (ALERTS{alertname="OpenClawMostRequestsDenied",alertstate="firing"})', eval_time: 5m50s}
+      - {expr: &denied 'group by (job, edge_cluster) (ALERTS{alertname="OpenClawMostRequestsDenied",alertstate="firing"})', eval_time: 7m20s}
       - {expr: *denied, eval_time: 13m50s, exp_samples: &a [{labels: '{job="edge",edge_cluster="a"}', value: 1}]}
       - {expr: *denied, eval_time: 14m20s}
     alert_rule_test:
-      - eval_time: 6m5s
+      - eval_time: 7m50s
         alertname: OpenClawMostRequestsDenied
         exp_alerts:
           - exp_labels: {job: edge, edge_cluster: a, severity: critical}
             exp_annotations:
               summary: "Cluster a denies most requests, of many callers"
-              description: "Cluster a denies over 80% of its requests, not counting bans, blocks and the ten most denied keys. Limit with the most denials: api. If the limits were just edited, undo that. Run openclaw-edge denials."
+              description: "Cluster a denies over 80% of its requests, not counting bans, lockouts, blocks and the ten most denied keys. Limit with the most denials: api. If the limits were just edited, undo that. Run openclaw-edge denials."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmostrequestsdenied
 
@@ -89,9 +90,9 @@ tests:
       - {series: 'openclaw_token_bucket_config_refill_rate{job="edge",instance="n1",bucket="login"}', values: '10x40'}
       - {series: 'process_start_time_seconds{job="edge",instance="n1"}', values: '7x16 stale _x2 290x20'}
       - {series: 'process_start_time_seconds{job="edge",instance="n2"}', values: '8x40'}
-      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1"}', values: '0+900x29 26100x10'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1",cause="limit"}', values: '0+900x29 26100x10'}
       - {series: 'openclaw_token_bucket_takes_total{job="other",instance="n1",bucket="api",result="allowed"}', values: '0+15x40'}
-      - {series: 'openclaw_denials_spread_total{job="other",instance="n1"}', values: '0+900x40'}
+      - {series: 'openclaw_denials_spread_total{job="other",instance="n1",cause="limit"}', values: '0+900x40'}
       - {series: 'openclaw_build_info{job="other",instance="o2",node="old-2",region="eu",cluster="c"}', values: '1x40'}
       - {series: 'openclaw_token_bucket_refill_rate{job="other",instance="o2",bucket="api"}', values: '0x40'}
       - {series: 'openclaw_token_bucket_config_refill_rate{job="other",instance="o2",bucket="api"}', values: '10x40'}
@@ -127,6 +128,7 @@ tests:
       - {series: 'openclaw_callers_rejections_total{job="edge",instance="m1",cause="token"}', values: '0x19 66+66x140'}
       - {series: 'openclaw_token_bucket_takes_total{job="other",instance="n1",bucket="api",result="allowed"}', values: '0+300x19 5790+90x140'}
       - {series: 'openclaw_callers_rejections_total{job="other",instance="n1",cause="token"}', values: '0x19 9000+9000x140'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="m1",cause="limit"}', values: '0x19 9000+9000x140'} # has its own alert
     promql_expr_test:
       - {expr: &rejected 'group by (job, edge_cluster) (ALERTS{alertname="OpenClawMostCallersRejected",alertstate="firing"})', eval_time: 7m35s}
       - {expr: *rejected, eval_time: 40m, exp_samples: *a} # the hour's average has long followed the fall
@@ -137,7 +139,7 @@ tests:
           - exp_labels: {job: edge, edge_cluster: a, cause: token, severity: critical}
             exp_annotations:
               summary: "Cluster a rejects most callers: wrong API token"
-              description: "Cluster a rejects over 80% of its requests, and serves far fewer than before. If a token, a certificate or the name of a limit was just changed, undo that. Run openclaw-edge status."
+              description: "Cluster a rejects over 80% of its requests, and serves far fewer than before. If a token, a certificate or a limit was just changed, undo that. Run openclaw-edge status."
               promised: 3m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmostcallersrejected
 
@@ -174,7 +176,7 @@ tests:
       - {series: 'openclaw:cluster:served_rate{namespace="limits",job="edge",edge_cluster="b"}', values: '100x17 30x6'}
       - {series: 'openclaw_callers_rejections_total{namespace="limits",job="edge",instance="n1",cause="tls"}', values: '_x12 0 _x5 90000'}
       - {series: 'openclaw_callers_rejections_total{namespace="limits",job="edge",instance="m1",cause="tls"}', values: '_x12 0 _x5 90000'}
-      - {series: 'openclaw_denials_spread_total{namespace="limits",job="edge",instance="m1"}', values: '_x12 0 _x5 90000'}
+      - {series: 'openclaw_denials_spread_total{namespace="limits",job="edge",instance="m1",cause="limit"}', values: '_x12 0 _x5 90000'}
       - {series: 'ALERTS{namespace="limits",job="edge",instance="m1",edge_cluster="b",alertname="Other",alertstate="firing"}', values: '1x24'}
       # The refill of n1 is low. Its start time ends at 3m, unlike those of m1 and of a namesake in another job.
       - {series: 'ALERTS{namespace="limits",job="edge",instance="n1",alertname="OpenClawTokenBucketRefillLow",alertstate="firing"}', values: '1x24'}
@@ -189,3 +191,35 @@ tests:
           - {labels: '{namespace="limits",alertname="OpenClawMostCallersRejected",edge_cluster="a"}', value: 1}
           - {labels: '{namespace="limits",alertname="OpenClawMostRequestsDenied",edge_cluster="b"}', value: 1}
       - {expr: *begun, eval_time: 5m20s, exp_samples: [*started]}
+
+  - name: failures are the lower of two rates
+    interval: 15s
+    input_series:
+      # Those of n1 begin at 2m, and those of n2 end then. Another job has a namesake of n1.
+      - *n1
+      - *n2
+      - {series: 'openclaw_build_info{job="other",instance="n1",node="old-1",region="eu",cluster="c"}', values: '1x12'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1",cause="limit"}', values: '0x8 120+120x3'}
+      - {series: 'openclaw_callers_rejections_total{job="edge",instance="n1",cause="token"}', values: '0x8 120+120x3'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n2",cause="ban"}', values: '0+120x8 975+15x3'}
+      - {series: 'openclaw_callers_rejections_total{job="edge",instance="n2",cause="tls"}', values: '0+120x8 975+15x3'}
+    promql_expr_test:
+      - expr: floor(openclaw:node:failure_rate)
+        eval_time: 3m5s
+        exp_samples:
+          - {labels: '{job="edge",instance="n1",edge_cluster="a",cause="limit"}', value: 4}
+          - {labels: '{job="edge",instance="n1",edge_cluster="a",cause="token"}', value: 4}
+          - {labels: '{job="edge",instance="n2",edge_cluster="a",cause="ban"}', value: 1}
+          - {labels: '{job="edge",instance="n2",edge_cluster="a",cause="tls"}', value: 1}
+
+  - name: a renamed job does not turn many denials into most
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="former",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '1x19 stale'}
+      - {series: 'openclaw_token_bucket_takes_total{job="former",instance="n1",bucket="api",result="allowed"}', values: '0+120x19 stale'}
+      - {series: 'openclaw_denials_spread_total{job="former",instance="n1",cause="limit"}', values: '0+420x19 stale'}
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",cluster="a"}', values: '_x20 1x20'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="api",result="allowed"}', values: '_x20 2400+120x20'}
+      - {series: 'openclaw_denials_spread_total{job="edge",instance="n1",cause="limit"}', values: '_x20 8400+420x20'}
+    promql_expr_test:
+      - {expr: 'count(last_over_time(ALERTS{alertname="OpenClawMostRequestsDenied"}[1h]))', eval_time: 10m}

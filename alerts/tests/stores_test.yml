@@ -117,3 +117,21 @@ tests:
       - {series: 'openclaw_snapshot_last_success_timestamp_seconds{job="edge",instance="n2"}', values: '0 25 85'}
     promql_expr_test:
       - {expr: 'group by (instance) (ALERTS{alertname="OpenClawSnapshotTooOld"})', eval_time: 1m50s, exp_samples: [{labels: '{instance="n2"}', value: 1}]}
+
+  - name: a full disk pages once
+    interval: 15s
+    input_series:
+      # The snapshots of both nodes fail, but only the journal of n1.
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu"}', values: '1x20'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us"}', values: '1x20'}
+      - {series: 'openclaw_journal_healthy{job="edge",instance="n1"}', values: '0x20'}
+      - {series: 'openclaw_snapshot_last_success_timestamp_seconds{job="edge",instance="n1"}', values: '1x20'}
+      - {series: 'openclaw_snapshot_last_success_timestamp_seconds{job="edge",instance="n2"}', values: '1x20'}
+      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n1"}', values: '10x20'}
+      - {series: 'openclaw_snapshot_interval_seconds{job="edge",instance="n2"}', values: '10x20'}
+    promql_expr_test:
+      - expr: 'group by (alertname, node) (ALERTS{alertname=~"OpenClawJournalFailing|OpenClawSnapshotTooOld",alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="OpenClawJournalFailing",node="edge-1"}', value: 1}
+          - {labels: '{alertname="OpenClawSnapshotTooOld",node="edge-2"}', value: 1}

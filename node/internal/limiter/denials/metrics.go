@@ -15,8 +15,8 @@ var descDenials = prometheus.NewDesc("openclaw_denials_total",
 	[]string{"bucket", "reason"}, nil)
 
 var descSpread = prometheus.NewDesc("openclaw_denials_spread_total",
-	"The part of openclaw_denials_total that is spread over many keys. It leaves out the ten keys with the most recent denials, bans, blocks and undecided requests.",
-	nil, nil)
+	"The part of openclaw_denials_total that is spread over many keys. It leaves out blocks, undecided requests, and for each cause the ten keys with the most recent denials.",
+	[]string{"cause"}, nil)
 
 // series identifies a counter of denials, summed over all keys.
 type series struct {
@@ -55,7 +55,9 @@ func (s *Service) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
-	ch <- prometheus.MustNewConstMetric(descSpread, prometheus.CounterValue, float64(s.cfg.Table.spread.Load()))
+	for c, name := range [causes]string{byLimit: "limit", byBan: "ban"} {
+		ch <- prometheus.MustNewConstMetric(descSpread, prometheus.CounterValue, float64(s.cfg.Table.spread[c].Load()), name)
+	}
 	for _, l := range s.cfg.Limits().All {
 		for _, reason := range reasons {
 			ch <- prometheus.MustNewConstMetric(descDenials, prometheus.CounterValue, float64(s.cfg.Table.totalFor(l.Name, reason)), l.Name, string(reason))

@@ -14,45 +14,58 @@ const (
 	newsWeight = 0.25
 )
 
+// A cause is a kind of denial in Table.spread. Blocks deny on purpose, and strict limits without a
+// leader have their own metrics, so they have none.
+type cause int
+
+const (
+	byLimit cause = iota
+	byBan         // or by a lockout
+	causes
+)
+
+// ranked is a row's part in one call of countSpread.
+type ranked struct {
+	rank float64
+	news uint64
+}
+
 // countSpread adds the denials since its last call to Table.spread, except those of the rows that
 // are denied most. A few flooding clients thus count for nothing, however much they send, while a
 // limit that denies everybody counts nearly in full. Run calls it once a second.
 func (t *Table) countSpread() {
-	type ranked struct {
-		rank float64
-		news uint64
-	}
-	hottest := make([]ranked, 0, floodingRows+1) // the coldest comes last
-	var sum uint64
+	var hottest [causes][]ranked // the coldest comes last
 	for r := range t.rows() {
-		news := r.takeUncounted()
+		c, news := r.takeUncounted()
 		rank := r.heat + newsWeight*float64(news)
 		r.heat = r.heat*heatKept + float64(news)
-		at := len(hottest)
-		for at > 0 && hottest[at-1].rank < rank {
+		top := hottest[c]
+		at := len(top)
+		for at > 0 && top[at-1].rank < rank {
 			at--
 		}
-		hottest = slices.Insert(hottest, at, ranked{rank, news})
-		if len(hottest) > floodingRows {
-			sum += hottest[floodingRows].news
-			hottest = hottest[:floodingRows]
+		top = slices.Insert(top, at, ranked{rank, news})
+		if len(top) > floodingRows {
+			t.spread[c].Add(top[floodingRows].news)
+			top = top[:floodingRows]
 		}
+		hottest[c] = top
 	}
-	t.spread.Add(sum)
 }
 
-// takeUncounted returns the row's denials since the last call, if they count for Table.spread. Bans
-// and blocks deny on purpose, and strict limits without a leader have their own metrics.
-func (r *row) takeUncounted() uint64 {
-	isDeliberate := r.of.CountWhen != nil || r.reason == api.ReasonBlocked
-	if isDeliberate || r.shadow || r.reason == api.ReasonUndecided {
-		return 0
+// takeUncounted returns the row's denials since the last call, if they have a cause.
+func (r *row) takeUncounted() (c cause, news uint64) {
+	if r.shadow || r.reason == api.ReasonBlocked || r.reason == api.ReasonUndecided {
+		return byLimit, 0
+	}
+	if r.of.CountWhen != nil || r.locked.Load() {
+		c = byBan
 	}
 	for {
 		counted := r.counted.Load()
 		count := r.count.Load()
 		if r.counted.CompareAndSwap(counted, count) { // an eviction calls this too
-			return count - counted
+			return c, count - counted
 		}
 	}
 }

@@ -27,20 +27,24 @@ func TestOnlyDenialsOfManyKeysAreSpread(t *testing.T) {
 		flooders := 1 + random.IntN(floodingRows)
 		for range 20 {
 			send(limited, "flooder", flooders, 100+random.IntN(100))
-			send(Denial{Limit: ban, Reason: api.ReasonRateLimited}, "banned", random.IntN(50), 2)
+			send(Denial{Limit: ban, Reason: api.ReasonRateLimited}, "banned", 30, 2)
+			send(Denial{Limit: ordinary, Reason: api.ReasonRateLimited, Locked: true}, "locked", 20, 2)
 			send(Denial{Limit: ordinary, Reason: api.ReasonBlocked}, "blocked", random.IntN(50), 2)
 			send(Denial{Limit: ordinary, Reason: api.ReasonUndecided}, "undecided", random.IntN(50), 2)
 			send(Denial{Limit: ordinary, Reason: api.ReasonRateLimited, Shadow: true}, "shadow", random.IntN(50), 2)
 			table.countSpread()
 		}
-		if got := table.spread.Load(); got != 0 {
+		if got := table.spread[byLimit].Load(); got != 0 {
 			t.Fatalf("%d denials of floods, bans and blocks are counted", got)
+		}
+		if got := table.spread[byBan].Load(); got != 20*2*(30+20-floodingRows) {
+			t.Errorf("%d denials of bans and lockouts are counted", got)
 		}
 		visitors := 20 + random.IntN(3*maxRows) // often more than the table holds
 		send(limited, "visitor", visitors, 1)
 		table.countSpread()
 		table.countSpread()
-		if got := int(table.spread.Load()); got > visitors || got < visitors-floodingRows {
+		if got := int(table.spread[byLimit].Load()); got > visitors || got < visitors-floodingRows {
 			t.Errorf("%d of %d visitors are counted", got, visitors)
 		}
 	})
@@ -55,7 +59,7 @@ func TestVisitorsThatComeOneByOneAreSpread(t *testing.T) {
 			}
 			table.countSpread()
 		}
-		if got := int(table.spread.Load()); got != (100-floodingRows)*requests {
+		if got := int(table.spread[byLimit].Load()); got != (100-floodingRows)*requests {
 			t.Errorf("of 100 visitors with %d denials each, %d denials are counted", requests, got)
 		}
 	}

@@ -46,8 +46,8 @@ type Table struct {
 	seed    maphash.Seed
 	nowMS   atomic.Int64 // see SetTime
 	dropped atomic.Uint64
-	spread  atomic.Uint64 // see countSpread
-	lostMS  atomic.Int64  // the time of the latest dropped denial
+	spread  [causes]atomic.Uint64 // see countSpread
+	lostMS  atomic.Int64          // the time of the latest dropped denial
 	chains  [1 << 14]atomic.Pointer[row]
 
 	logs        atomic.Bool // see Service.SetLogging
@@ -148,7 +148,8 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	if len(t.all) == maxRows {
 		evicted := t.weakRow()
 		t.dropped.Add(evicted.count.Load())
-		t.spread.Add(evicted.takeUncounted())
+		c, news := evicted.takeUncounted()
+		t.spread[c].Add(news)
 		t.lostMS.Store(max(t.lostMS.Load(), evicted.lastMS.Load()))
 		t.unlink(evicted)
 	}
