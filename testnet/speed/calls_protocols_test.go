@@ -40,9 +40,9 @@ func (w *wire) request(methodAndPath, header, body string) (allowed bool) {
 	w.write(methodAndPath, " HTTP/1.1\r\nHost: ", w.addr, "\r\n", header, "Content-Length: ", strconv.Itoa(len(body)), "\r\n\r\n", body)
 	exitOn(w.Flush())
 	response := orExit(http.ReadResponse(w.Reader, nil))
-	defer response.Body.Close()
 	w.body.Reset()
 	orExit(w.body.ReadFrom(response.Body))
+	exitOn(response.Body.Close())
 	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusTooManyRequests {
 		log.Fatalf("%s: %s, %s", methodAndPath, response.Status, &w.body)
 	}

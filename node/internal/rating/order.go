@@ -77,7 +77,7 @@ func (last lastVote) stampFor(cast, now time.Time) (crdt.Stamp, error) {
 	case cast.Before(minCallerTime):
 		return 0, api.Refuse("the time of the vote is before 1974; send microseconds of Unix time, such as %d", now.UnixMicro())
 	case cast.Sub(now) > maxCallerAhead && cast.After(last.timeAfter()):
-		return 0, api.Refuse("the time of the vote is more than a minute ahead of this node's, which is %d microseconds of Unix time; correct the clock", now.UnixMicro())
+		return 0, api.Refuse("the time of the vote is more than a minute ahead of this node's, which is %d microseconds of Unix time; correct the unit or the clock", now.UnixMicro())
 	}
 	return stampAt(cast), nil
 }

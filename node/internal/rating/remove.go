@@ -18,7 +18,12 @@ import (
 const remover = ^uint64(0)
 
 // isRemoved needs the lock.
-func (sub *subject) isRemoved() bool { return sub != nil && sub.page(remover).Has(remover) }
+func (sub *subject) isRemoved() bool {
+	if sub == nil || sub.Up+sub.Down > 0 { // a removed subject has no votes
+		return false
+	}
+	return sub.page(remover).Has(remover)
+}
 
 func removedBy(e *ratings.Rating) (ratings.Vote, bool) {
 	votes := e.Votes()

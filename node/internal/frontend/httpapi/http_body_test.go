@@ -134,7 +134,7 @@ func TestAnUnknownParameterIsRejectedByItsName(t *testing.T) {
 		"POST /v1/refund/per-user/ann?", "POST /v1/reset/per-user/ann?", "GET /v1/buckets/per-user/ann?",
 		"POST /v1/settle/" + id + "?used=5&", "POST /v1/renew/" + id + "?used=5&",
 		"PUT /-/plans/org=acme?", "DELETE /-/plans/org=acme?", "POST /-/erase/org=acme?", "GET /-/plans?",
-		"GET /v1/ratings?", "GET /v1/ratings/tea?", "DELETE /v1/ratings/tea?", "DELETE /v1/ratings?prefix=t&", "DELETE /-/votes/ann?", "GET /v1/top?",
+		"GET /v1/ratings?", "DELETE /v1/ratings/tea?", "DELETE /v1/ratings?prefix=t&", "DELETE /-/votes/ann?", "GET /v1/top?",
 		"POST /-/reload?", "POST /-/forget/edge-9?", "POST /-/refill?paused=true&", "POST /-/snapshot?",
 	} {
 		method, path, _ := strings.Cut(call, " ")

@@ -84,7 +84,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/wait/pause/{limit}/{key}", access.Authorized, s.pause},
 		{"POST", "/v1/wait/report/{limit}/{key}", access.Authorized, s.report},
 		{"POST", "/v1/ratings/{subject}", access.Authorized, s.rate},
-		{"GET", "/v1/ratings/{subject}", access.Reads, withQuery(s.rating)},
+		{"GET", "/v1/ratings/{subject}", access.Reads, s.rating},
 		{"DELETE", "/v1/ratings/{subject}", access.Operator, withQuery(s.removeRating)},
 		{"POST", "/-/forget/{node}", access.Operator, withQuery(s.forget, "force")},
 		{"GET", "/-/plans/{customer}", access.Operator, s.customer},

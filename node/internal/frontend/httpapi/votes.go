@@ -122,7 +122,7 @@ func voteTime(r *http.Request) (time.Time, error) {
 	}
 	micros, err := strconv.ParseUint(strings.Join(values, ","), 10, 63)
 	if err != nil {
-		return time.Time{}, api.Refuse("invalid %s; send it once, in whole microseconds of Unix time, such as 1900000000000000", api.HeaderVoteTime)
+		return time.Time{}, api.Refuse("invalid %s; send it once, in whole microseconds of Unix time, such as %d", api.HeaderVoteTime, time.Now().UnixMicro())
 	}
 	return time.UnixMicro(int64(micros)), nil
 }

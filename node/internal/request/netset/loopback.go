@@ -8,6 +8,9 @@ import (
 
 // IsLoopback reports whether HOST or HOST:PORT is this machine alone. It asks no name server.
 func IsLoopback(host string) bool {
+	if strings.HasPrefix(host, "127.0.0.1:") { // the usual case, for which each vote asks twice
+		return true
+	}
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}

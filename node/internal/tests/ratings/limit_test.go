@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,6 +29,7 @@ func TestAVoteTakesFromEachLimitOfItsGroup(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		harness.Story(t, 1, votingGroup, func(_ *memnet.Network, nodes []*harness.Operator) {
 			o, used, stored := nodes[0], map[[2]string]int{}, map[[2]string]int{}
+			isFull := func(b [2]string) bool { return used[b] >= capacities[b[0]] }
 			for step := range 150 {
 				subject, rater, vote := fmt.Sprint("s", random.IntN(3)), fmt.Sprint("rater-", random.IntN(6)), random.IntN(3)-1
 				var named, headers []string
@@ -46,10 +48,7 @@ func TestAVoteTakesFromEachLimitOfItsGroup(t *testing.T) {
 				org := choose("org", "X-Org", fmt.Sprint("org-", random.IntN(2)))
 				user := choose("user", "X-User-ID", fmt.Sprint("user-", random.IntN(2)))
 				buckets := [][2]string{{"rater", rater}, {"address", address}, {"tenant", org}, {"pair", org + "|" + user}}
-				fits := true
-				for _, b := range buckets {
-					fits = fits && used[b] < capacities[b[0]]
-				}
+				fits := !slices.ContainsFunc(buckets, isFull)
 				_, exists := stored[[2]string{subject, rater}]
 				counts := fits || vote == 0 && exists
 				body := fmt.Sprintf(`{"vote":%d,"rater":%q,"keys":{%s}}`, vote, rater, strings.Join(named, ","))
