@@ -69,7 +69,7 @@ type Call struct {
 const maxRater = crdt.MaxKey
 
 var errGone = &api.Refusal{Status: http.StatusServiceUnavailable, Code: api.CodeNotApplied,
-	Detail: "the vote was dropped, because its connection is closed; keep both directions open until the response arrives"}
+	Detail: "the vote was dropped, because its connection is closed; nothing was counted; keep both directions open until the response arrives"}
 
 // Rate is Cast for a Go call.
 func (r *Ratings) Rate(b Ballot) (Rated, error) { return r.Cast(&Call{Ballot: b}) }
