@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/program"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -161,9 +162,15 @@ func (t *Testnet) ports(name string) (http string, metrics int) {
 	t.mu.Unlock()
 	at, err := netip.ParseAddrPort(was.Metrics)
 	if err != nil || !free(was.HTTP) || !free(was.Metrics) { // an error: this is its first start
-		return "127.0.0.1:0", 0
+		return fmt.Sprint("127.0.0.1:", newPort()), newPort()
 	}
 	return was.HTTP, int(at.Port())
+}
+
+// newPort prefers a port that the kernel gives to no connection while its node is down.
+func newPort() int {
+	port, _ := program.FreePort() // 0 lets the kernel choose
+	return port
 }
 
 // free waits until nobody listens on an address.
