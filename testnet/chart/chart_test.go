@@ -96,7 +96,7 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != 1 { // more lines are warnings
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
-			if name == "all on" && (len(o) != 15 || o["Secret/openclaw-edge"] != nil) {
+			if name == "all on" && (len(o) != 16 || o["Secret/openclaw-edge"] != nil) {
 				t.Errorf("%d objects: %v", len(o), o)
 			}
 		})
