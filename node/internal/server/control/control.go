@@ -20,6 +20,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -47,13 +48,15 @@ func socketName(pid int) string { return fmt.Sprintf("@openclaw-edge/reload/%d",
 
 func digestOf(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 
-// startVariables returns the variables of this process that can stand for a node's flags. Those
-// that tell a command how to reach a node cannot.
+// forCommands matches the variables that tell a command how to reach a node. A command may have
+// them although its node does not.
+var forCommands = regexp.MustCompile(`^OPENCLAW_(ADDR|ACTOR|DATA_DIR|TLS_.*|.*_TOKEN)$`)
+
+// startVariables returns the variables of this process that can stand for a node's flags.
 func startVariables() (names []string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		isForCommands := name == "OPENCLAW_ADDR" || strings.HasPrefix(name, "OPENCLAW_TLS_")
-		if strings.HasPrefix(name, "OPENCLAW_") && !isForCommands {
+		if strings.HasPrefix(name, "OPENCLAW_") && !forCommands.MatchString(name) {
 			names = append(names, name)
 		}
 	}

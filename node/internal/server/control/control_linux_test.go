@@ -31,6 +31,7 @@ func TestAChangedVariableNeedsARestart(t *testing.T) {
 	}
 	t.Setenv("TEST_TOKEN", "old")
 	t.Setenv("OPENCLAW_ADDR", "for the command")
+	t.Setenv("OPENCLAW_DATA_DIR", "for the command")
 	t.Setenv("OPENCLAW_LOG_FILE", "new")
 	if got, err := Reload(ctx, os.Getpid()); got.RestartFor != "OPENCLAW_LOG_FILE" || err != nil {
 		t.Errorf("got %+v, %v", got, err)
