@@ -17,13 +17,14 @@ type customerPacker struct{ batch wire.Packer[string, Writer] }
 // Add appends a customer to the batch. If the batch would then exceed max bytes, Add leaves it
 // unchanged and returns false. The first customer of a batch is always added.
 func (p *customerPacker) Add(c *Customer, max int) bool {
-	return p.batch.Add(max-1, func(e *msgpack.Encoder) {
-		e.EncodeArrayLen(5)
-		e.EncodeString(c.Name)
-		e.EncodeString(c.Plan)
-		e.EncodeString(c.Blocked)
-		e.EncodeUint(uint64(c.At))
-		e.EncodeUint(uint64(c.Replaces))
+	return p.batch.Add(max-1, func(b []byte) []byte {
+		b = wire.AppendArray(b, 5)
+		b = wire.AppendString(b, c.Name)
+		b = wire.AppendString(b, c.Plan)
+		b = wire.AppendString(b, c.Blocked)
+		b = wire.AppendUint(b, uint64(c.At))
+		b = wire.AppendUint(b, uint64(c.Replaces))
+		return b
 	})
 }
 

@@ -71,14 +71,14 @@ func (p *Packer) Reset(of Edition) {
 // Set adds the set of limits.
 func (p *Packer) Set(s *Set) {
 	p.set = s.Bytes()
-	p.batch.Add(0, func(*msgpack.Encoder) {}) // a batch may have nothing but a set
+	p.batch.Add(0, func(b []byte) []byte { return b }) // a batch may have nothing but a set
 	p.batch.Head += len(p.set) + 5
 }
 
 // Add appends a bucket, and returns false if the batch has more than max bytes then. Only the first bucket may be larger. base is a reading near
 // the bucket's mark.
 func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int) bool {
-	return p.batch.Append(max-headSize, func(e []byte) []byte {
+	return p.batch.Add(max-headSize, func(e []byte) []byte {
 		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)+elementsFor(b.cells)), d, key, b.Gen, base)
 		e = wire.AppendInt(e, int64(b.Filled)+b.sum)
 		e = wire.AppendInt(e, int64(b.Mark-base))
@@ -120,7 +120,7 @@ func (p *Packer) appendCells(e []byte, cells *sliding.Log) []byte {
 
 // AddTaken appends one slot of a bucket, as Add does a whole bucket.
 func (p *Packer) AddTaken(d *Definition, key string, t *Taken, base Instant, max int) bool {
-	return p.batch.Append(max-headSize, func(e []byte) []byte {
+	return p.batch.Add(max-headSize, func(e []byte) []byte {
 		e, base := p.begin(wire.AppendArray(e, takenLen+elementsFor(t.cells)), d, key, t.Gen, base)
 		e = wire.AppendInt(e, int64(t.Touched-base))
 		e = wire.AppendUint(e, wire.Bit(t.Opened))

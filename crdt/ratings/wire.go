@@ -40,7 +40,7 @@ func (p *Packer) Add(subject string, r *Rating, max int) bool {
 		return true
 	}
 	base, votes := p.base, p.votes
-	if !p.batch.Add(max-headSize, func(e *msgpack.Encoder) { p.encode(e, subject, r) }) {
+	if !p.batch.Add(max-headSize, func(b []byte) []byte { return p.appendEntries(b, subject, r) }) {
 		p.base, p.votes = base, votes
 		return false
 	}
@@ -49,18 +49,18 @@ func (p *Packer) Add(subject string, r *Rating, max int) bool {
 
 const headSize = 1 + 9 + 5 // largest size of a batch's head in bytes, not counting the writers
 
-func (p *Packer) encode(e *msgpack.Encoder, subject string, r *Rating) {
+func (p *Packer) appendEntries(b []byte, subject string, r *Rating) []byte {
 	votes, slots := r.votes, r.Slots()
 	for len(votes) > 0 || len(slots) > 0 {
 		n := min(maxVotes, len(votes))
-		e.EncodeArrayLen(2 + 4*len(slots) + 3*n)
-		e.EncodeString(subject)
-		e.EncodeUint(uint64(len(slots)))
+		b = wire.AppendArray(b, 2+4*len(slots)+3*n)
+		b = wire.AppendString(b, subject)
+		b = wire.AppendUint(b, uint64(len(slots)))
 		for _, s := range slots {
-			e.EncodeUint(p.batch.Writers.Number(s.Writer))
-			e.EncodeUint(uint64(s.Serial))
-			e.EncodeUint(uint64(s.P))
-			e.EncodeUint(uint64(s.N))
+			b = wire.AppendUint(b, p.batch.Writers.Number(s.Writer))
+			b = wire.AppendUint(b, uint64(s.Serial))
+			b = wire.AppendUint(b, uint64(s.P))
+			b = wire.AppendUint(b, uint64(s.N))
 		}
 		for _, v := range votes[:n] {
 			ms := uint64(v.Stamp() >> crdt.StampBits)
@@ -68,12 +68,13 @@ func (p *Packer) encode(e *msgpack.Encoder, subject string, r *Rating) {
 				p.base = ms
 			}
 			p.votes++
-			e.EncodeUint(v.Rater)
-			e.EncodeInt(int64(ms - p.base))
-			e.EncodeUint(v.word & (1<<(crdt.StampBits+voteBits) - 1))
+			b = wire.AppendUint(b, v.Rater)
+			b = wire.AppendInt(b, int64(ms-p.base))
+			b = wire.AppendUint(b, v.word&(1<<(crdt.StampBits+voteBits)-1))
 		}
 		votes, slots = votes[n:], nil
 	}
+	return b
 }
 
 // Take appends the batch to dst, if it is not empty, and begins a new one.

@@ -50,7 +50,7 @@ func (p *Packer) Add(r *Reservation, max int) bool {
 	if !r.Known() && r.used == 0 {
 		return true
 	}
-	fits := p.batch.Append(max-headSize, func(b []byte) []byte { return p.appendEntry(b, r) })
+	fits := p.batch.Add(max-headSize, func(b []byte) []byte { return p.appendEntry(b, r) })
 	p.tagged = p.tagged || fits && r.Tagged()
 	return fits
 }

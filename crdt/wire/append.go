@@ -4,15 +4,11 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// Append is like Add, but the callback named entry appends its encoding to b directly. That is
-// several times as fast as the msgpack encoder, which makes an interface call for each value.
-func (p *Packer[N, W]) Append(max int, entry func(b []byte) []byte) bool {
-	return p.Add(max, func(*msgpack.Encoder) { p.body.Write(entry(p.body.AvailableBuffer())) })
-}
+// Entries are encoded by these functions, which are several times as fast as the msgpack encoder.
+// That makes an interface call for each value.
 
 // AppendUint appends an integer in its shortest form.
 func AppendUint(b []byte, v uint64) []byte {

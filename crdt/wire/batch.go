@@ -99,28 +99,24 @@ type Packer[N comparable, W ~uint64] struct {
 	Head    int // upper bound on the size of the head in bytes, not counting the writers
 
 	entries int
-	body    bytes.Buffer
-	enc     *msgpack.Encoder // writes to body
+	body    []byte
 }
 
-// Add appends the entry that the function entry encodes. If the batch then exceeds max bytes,
+// Add adds the entry that the function entry appends to b. If the batch then exceeds max bytes,
 // MaxNames or MaxWriters, Add removes the entry again and returns false. The first entry of a batch
 // is always accepted.
-func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
-	if p.enc == nil {
-		p.enc = msgpack.NewEncoder(&p.body)
-	}
+func (p *Packer[N, W]) Add(max int, entry func(b []byte) []byte) bool {
 	names := len(p.Names.Values)
 	writers := len(p.Writers.Values)
 	head := p.Head
-	body := p.body.Len()
-	entry(p.enc)
-	size := p.Head + 9*len(p.Writers.Values) + p.body.Len()
+	body := len(p.body)
+	p.body = entry(p.body)
+	size := p.Head + 9*len(p.Writers.Values) + len(p.body)
 	if p.entries > 0 && (size > max || len(p.Writers.Values) > MaxWriters || len(p.Names.Values) > MaxNames) {
 		p.Names.Values = p.Names.Values[:names]
 		p.Writers.Values = p.Writers.Values[:writers]
 		p.Head = head
-		p.body.Truncate(body)
+		p.body = p.body[:body]
 		return false
 	}
 	p.entries++
@@ -133,13 +129,13 @@ func (p *Packer[N, W]) Take(dst []byte, head func(e *msgpack.Encoder)) []byte {
 	if p.entries > 0 {
 		var b bytes.Buffer
 		head(msgpack.NewEncoder(&b))
-		dst = append(append(dst, b.Bytes()...), p.body.Bytes()...)
+		dst = append(append(dst, b.Bytes()...), p.body...)
 	}
 	p.Names.Values = p.Names.Values[:0]
 	p.Writers.Values = p.Writers.Values[:0]
 	p.Head = 0
 	p.entries = 0
-	p.body.Reset()
+	p.body = p.body[:0]
 	return dst
 }
 

@@ -8,9 +8,8 @@ import (
 
 // add adds an entry that has a name and a writer.
 func add(p *Packer[int, uint64], max, name int, writer uint64) bool {
-	return p.Add(max, func(e *msgpack.Encoder) {
-		e.EncodeUint(p.Names.Number(name))
-		e.EncodeUint(p.Writers.Number(writer))
+	return p.Add(max, func(b []byte) []byte {
+		return AppendUint(AppendUint(b, p.Names.Number(name)), p.Writers.Number(writer))
 	})
 }
 
