@@ -26,7 +26,7 @@ func (r *Ratings) Pages() *Pages {
 
 // Pack appends a batch with the leading pages.
 func (c *Pages) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
-	covered := c.Lead(ids, func(page *votePage) bool { return c.packer.Add(page.of.Subject, &page.Rating, max) })
+	covered := c.Lead(ids, func(page *votePage) bool { return c.packer.Add(page.of.entry.Subject, &page.Rating, max) })
 	return c.packer.Take(dst), covered
 }
 
@@ -76,21 +76,19 @@ func (r *Ratings) join(e *ratings.Entry, horizon crdt.Stamp, stored bool, learnt
 		}
 		learnt(p.place)
 	}
-	sums := totals{sub.Up, sub.Down}
 	for _, v := range votes {
 		p := sub.page(v.Rater)
 		if !p.Has(v.Rater) && (sub.held >= bounds.raters || r.votes >= bounds.votes) {
 			r.drop(dropped.VoteNoMemory, &r.counts.noMemory, 1)
 			continue
 		}
-		note(p, r.change(p, &sums, func() bool { return p.Put(v) }))
+		note(p, r.change(p, func() bool { return p.Put(v) }))
 		r.split(sub)
 	}
 	if len(e.Rating.Slots()) > 0 && !sub.isRemoved() {
 		p := &sub.votePage
-		note(p, r.change(p, &sums, func() bool { return p.JoinSlots(&e.Rating) }))
+		note(p, r.change(p, func() bool { return p.JoinSlots(&e.Rating) }))
 	}
-	r.ranking.Set(&sub.Entry, sums.up, sums.down)
 }
 
 // drop counts votes that are not kept.
@@ -118,7 +116,7 @@ func (c *Pages) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) 
 }
 
 func (page *votePage) sums(each func(id uint32, name, state uint64)) {
-	name := xxhash.Sum64String(page.of.Subject)
+	name := xxhash.Sum64String(page.of.entry.Subject)
 	var sums [auditParts]uint64
 	var met uint64
 	for _, v := range page.Votes() {

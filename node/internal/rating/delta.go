@@ -39,7 +39,7 @@ func (d *deltas) Save(ctx context.Context, requests []delta.Request, maxBytes in
 				return true
 			}
 			pages++
-			return packer.Add(page.of.Subject, &page.Rating, maxBytes)
+			return packer.Add(page.of.entry.Subject, &page.Rating, maxBytes)
 		}
 		for rest := places; len(rest) > 0; {
 			if err := ctx.Err(); err != nil {

@@ -175,9 +175,9 @@ func (p *importPlan) planTotals(row *ratingcsv.Subject) error {
 	case row.Up < imported.P || row.Down < imported.N:
 		return rejectLine(http.StatusConflict, row.Line,
 			"%.64q was imported earlier with %d up and %d down, and imported totals cannot be lowered", row.Name, imported.P, imported.N)
-	case !p.add && sub.Up+sub.Down > imported.P+imported.N:
+	case !p.add && sub.up+sub.down > imported.P+imported.N:
 		return rejectLine(http.StatusConflict, row.Line, "%.64q has other votes (%d up, %d down), which would count twice if the file includes them, as an export of this cluster does; "+
-			"if it does not, use --add (over HTTP, ?add=true)", row.Name, sub.Up-imported.P, sub.Down-imported.N)
+			"if it does not, use --add (over HTTP, ?add=true)", row.Name, sub.up-imported.P, sub.down-imported.N)
 	}
 	if imported.P+imported.N == 0 {
 		p.bytes += heapPerSlot
@@ -199,7 +199,7 @@ func (p *importPlan) planVotes(rows *ratingcsv.Subject) error {
 	for _, v := range votes {
 		p.r.pages.RLock()
 		old, exists := sub.stored(v.registers)
-		isFull := p.r.votes+p.votes >= p.r.bounds.votes || sub.held+p.votes-votesBefore >= p.r.bounds.raters
+		isFull := p.r.votes+p.votes >= p.r.bounds.votes || int64(sub.held)+p.votes-votesBefore >= int64(p.r.bounds.raters)
 		p.r.pages.RUnlock()
 		switch {
 		case !exists && isFull:

@@ -15,6 +15,7 @@ const underOneLock = 256
 // byName yields the subjects that have votes and sort after a name. It holds no lock while it yields.
 func (r *Ratings) byName(after string) iter.Seq[ranking.Entry] {
 	return func(yield func(ranking.Entry) bool) {
+		r.rankNow()
 		buffer := make([]ranking.Entry, underOneLock)
 		for n := len(buffer); n == len(buffer); {
 			r.pages.RLock()

@@ -28,12 +28,13 @@ func (r *Ratings) Ranking(query RankingQuery) (page []Rating, next string, err e
 	if query.After != "" && !q.Resume(query.After) {
 		return nil, "", api.Refuse("invalid cursor in after; pass the value of next from the previous page, with the same order and prefix")
 	}
+	r.rankNow()
 	r.pages.RLock()
 	defer r.pages.RUnlock()
 	entries, more := r.ranking.Page(q)
 	page = make([]Rating, len(entries))
 	for i, e := range entries {
-		page[i] = ratingOf(e)
+		page[i] = Rating{e.Subject, e.Up, e.Down, e.Wilson}
 	}
 	if more && len(entries) > 0 {
 		next = q.Cursor(entries[len(entries)-1])
@@ -48,4 +49,41 @@ func (r *Ratings) TopRatings(k int, prefix string) []Rating {
 	return page
 }
 
-func ratingOf(e *ranking.Entry) Rating { return Rating{e.Subject, e.Up, e.Down, e.Wilson} }
+// Ranking a subject costs more than the rest of a vote. So changed subjects are ranked together,
+// while the trees are in the CPU's cache, and each once for all its votes. A reader of the ranking
+// first calls rankNow, and so sees every vote that was confirmed.
+
+// maxUnranked bounds the time for which a vote or a reader holds the lock, to about a millisecond.
+const maxUnranked = 1024
+
+// rankLater notes that the totals of a subject have changed. Caller holds the lock.
+func (r *Ratings) rankLater(sub *subject) {
+	if sub.isUnranked {
+		return
+	}
+	if len(r.unranked) == maxUnranked {
+		r.rank()
+	}
+	sub.isUnranked = true
+	r.unranked = append(r.unranked, sub)
+}
+
+func (r *Ratings) rankNow() {
+	r.pages.RLock()
+	isCurrent := len(r.unranked) == 0
+	r.pages.RUnlock()
+	if isCurrent {
+		return
+	}
+	r.pages.Lock()
+	defer r.pages.Unlock()
+	r.rank()
+}
+
+func (r *Ratings) rank() {
+	for _, sub := range r.unranked {
+		r.ranking.Set(&sub.entry, sub.up, sub.down)
+		sub.isUnranked = false
+	}
+	r.unranked = r.unranked[:0]
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/limiter"
+	"github.com/openclaw/edge/node/internal/rating/ranking"
 	"github.com/openclaw/edge/node/internal/request/key"
 )
 
@@ -211,15 +212,14 @@ func (r *Ratings) record(b *Ballot, at registers, stamp crdt.Stamp) (Rated, erro
 		sub = r.getOrCreate(b.Subject, r.bounds.subjects)
 		r.own++
 	}
-	before := totals{sub.Up, sub.Down}
-	sums := before
+	before := sub.totals
 	if old := sub.page(at.spelled); rater != at.spelled && old.Has(at.spelled) {
-		if r.change(old, &sums, func() bool { return old.Vote(at.spelled, 0, stamp) }) {
+		if r.change(old, func() bool { return old.Vote(at.spelled, 0, stamp) }) {
 			r.touch(old)
 		}
 	}
 	p := sub.page(rater) // 0 is on the first
-	isStored := r.change(p, &sums, func() bool {
+	isStored := r.change(p, func() bool {
 		if rater == 0 {
 			return p.Add(crdt.SlotID{Writer: r.Writer}, int64(max(0, b.Vote)), int64(max(0, -b.Vote)))
 		}
@@ -232,10 +232,9 @@ func (r *Ratings) record(b *Ballot, at registers, stamp crdt.Stamp) (Rated, erro
 	} else if rater == 0 {
 		return Rated{}, errFull(b)
 	}
-	r.ranking.Set(&sub.Entry, sums.up, sums.down)
-	return Rated{Rating: sub.rating(), Vote: b.Vote, Changed: sums != before || !held.exists}, nil
+	return Rated{Rating: sub.rating(), Vote: b.Vote, Changed: sub.totals != before || !held.exists}, nil
 }
 
 func (sub *subject) rating() Rating {
-	return ratingOf(&sub.Entry)
+	return Rating{sub.entry.Subject, sub.up, sub.down, ranking.WilsonLower(sub.up, sub.down)}
 }

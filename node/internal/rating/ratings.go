@@ -49,6 +49,7 @@ type Ratings struct {
 	names    int64  // the bytes of all subjects' names
 	own      uint32 // the subjects that votes on this node have added
 	ranking  *ranking.Index
+	unranked []*subject  // changed since they were ranked; see rank.go
 	marks    delta.Marks // the pages that have changed, for snapshots
 	cleared  uint64      // the segments from which votes were removed since the last snapshot, as a set
 }
@@ -58,7 +59,7 @@ type Ratings struct {
 type bounds struct {
 	subjects int64 // some 300 bytes each
 	votes    int64 // named ones on all subjects: 16 to 32 bytes each
-	raters   int64 // named ones on one subject
+	raters   int32 // named ones on one subject
 }
 
 var defaultBounds = bounds{subjects: 2_000_000, votes: 20_000_000, raters: 1_000_000}
@@ -93,11 +94,13 @@ type votePage struct {
 }
 
 type subject struct {
-	votePage      // the first, and most have no other; anonymous votes are in it
-	more          []*votePage
-	ranking.Entry       // the totals of all pages
-	held          int64 // registers of all pages
-	segment       uint8
+	votePage   // the first, and most have no other; anonymous votes are in it
+	more       []*votePage
+	totals                   // of all pages
+	entry      ranking.Entry // the name, and the totals by which it was last ranked
+	held       int32         // registers of all pages
+	segment    uint8
+	isUnranked bool // it is in Ratings.unranked
 }
 
 // Config is what ratings need to know.
@@ -143,7 +146,7 @@ func (r *Ratings) getOrCreate(name string, most int64) *subject {
 		return nil
 	}
 	name = strings.Clone(name)
-	sub := &subject{Entry: ranking.Entry{Subject: name}, segment: ratingSegmentOf(name)}
+	sub := &subject{entry: ranking.Entry{Subject: name}, segment: ratingSegmentOf(name)}
 	sub.of = sub
 	sub.place = r.pages.Add(&sub.votePage)
 	r.subjects[name] = sub
@@ -168,7 +171,7 @@ func (sub *subject) page(rater uint64) *votePage {
 // of this node's own: an id noted for the old page no longer stands for all that it did.
 func (r *Ratings) split(sub *subject) {
 	n := uint64(1 + len(sub.more))
-	if sub.held <= int64(n)*pageVotes {
+	if uint64(sub.held) <= n*pageVotes {
 		return
 	}
 	high := uint64(1) << (bits.Len64(n) - 1)
@@ -191,22 +194,22 @@ func (r *Ratings) touch(p *votePage) {
 
 type totals struct{ up, down int64 }
 
-// change does something to a page. If that changed it, sums and the counts follow. The caller then
-// ranks the subject by sums, once for all its changes, because ranking costs most of a change.
-func (r *Ratings) change(p *votePage, sums *totals, do func() bool) bool {
+// change does something to a page. If that changed it, the totals and the counts follow.
+func (r *Ratings) change(p *votePage, do func() bool) bool {
 	up, down := p.Counts()
 	held, slots := len(p.Votes()), len(p.Slots())
 	if !do() {
 		return false
 	}
 	p.changed = r.local()
-	sub, grown := p.of, int64(len(p.Votes())-held)
+	sub, grown := p.of, len(p.Votes())-held
 	nowUp, nowDown := p.Counts()
-	sub.held += grown
-	r.votes += grown
+	sub.held += int32(grown)
+	r.votes += int64(grown)
 	r.slots += int64(len(p.Slots()) - slots)
-	sums.up += nowUp - up
-	sums.down += nowDown - down
+	sub.up += nowUp - up
+	sub.down += nowDown - down
+	r.rankLater(sub)
 	r.marks.Add(p.place)
 	r.changed.Or(1 << sub.segment)
 	return true

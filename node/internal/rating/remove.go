@@ -19,7 +19,7 @@ const remover = ^uint64(0)
 
 // isRemoved needs the lock.
 func (sub *subject) isRemoved() bool {
-	if sub == nil || sub.Up+sub.Down > 0 { // a removed subject has no votes
+	if sub == nil || sub.up+sub.down > 0 { // a removed subject has no votes
 		return false
 	}
 	return sub.page(remover).Has(remover)
@@ -35,11 +35,9 @@ func removedBy(e *ratings.Rating) (ratings.Vote, bool) {
 
 // clear drops all votes of a subject that is to be removed. Caller holds the lock.
 func (r *Ratings) clear(sub *subject) {
-	var sums totals
 	for _, p := range append([]*votePage{&sub.votePage}, sub.more...) {
-		r.change(p, &sums, func() bool { p.Rating = ratings.Rating{}; return true })
+		r.change(p, func() bool { p.Rating = ratings.Rating{}; return true })
 	}
-	r.ranking.Set(&sub.Entry, 0, 0)
 	r.cleared |= 1 << sub.segment
 	r.removed++
 }
@@ -60,7 +58,7 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 		default:
 			r.clear(sub)
 			p := sub.page(remover)
-			r.change(p, new(totals), func() bool { return p.Vote(remover, 0, stamp) })
+			r.change(p, func() bool { return p.Vote(remover, 0, stamp) })
 			r.touch(p)
 			removed++
 		}
@@ -77,7 +75,7 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 func (r *Ratings) matching(name string, prefix bool) (found []*subject) {
 	if prefix {
 		r.pages.Walk(func(_ uint32, p *votePage) {
-			if sub := p.of; p == &sub.votePage && strings.HasPrefix(sub.Subject, name) {
+			if sub := p.of; p == &sub.votePage && strings.HasPrefix(sub.entry.Subject, name) {
 				found = append(found, sub)
 			}
 		})

@@ -72,7 +72,7 @@ func (r *Ratings) pack(place, max int, to *[Segments]*ratings.Packer) (next, ful
 			return place, -1
 		}
 		page := r.pages.All[place]
-		if packer := to[page.of.segment]; packer != nil && !packer.Add(page.of.Subject, &page.Rating, max) {
+		if packer := to[page.of.segment]; packer != nil && !packer.Add(page.of.entry.Subject, &page.Rating, max) {
 			return place, int(page.of.segment)
 		}
 	}

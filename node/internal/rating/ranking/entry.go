@@ -10,15 +10,15 @@ import (
 type Entry struct {
 	Subject  string
 	Up, Down int64
-	Wilson   float64 // see wilsonLower
+	Wilson   float64 // see WilsonLower
 
 	wilsonDown float64 // the same bound for the share of down votes
 }
 
 func (e *Entry) setTotals(up, down int64) {
 	e.Up, e.Down = up, down
-	e.Wilson = wilsonLower(up, down)
-	e.wilsonDown = wilsonLower(down, up)
+	e.Wilson = WilsonLower(up, down)
+	e.wilsonDown = WilsonLower(down, up)
 }
 
 func (e *Entry) hasVotes() bool { return e.Up+e.Down > 0 }
@@ -52,14 +52,14 @@ const wilsonZ = 1.959963984540054
 // wilsonSteps is the resolution of a bound.
 const wilsonSteps = 1e9
 
-// wilsonLower is the lower bound of the 95 % Wilson score interval for the part of up in all
+// WilsonLower is the lower bound of the 95 % Wilson score interval for the part of up in all
 // votes: what the part may well be if the votes are a sample of those to come. Few votes count
 // for less than many: 1 of 1 is 0.21, 90 of 100 is 0.83. It is 0 without a vote.
 //
 // E. B. Wilson, "Probable inference, the law of succession, and statistical inference", Journal
 // of the American Statistical Association 22 (1927), 209-212: with p = up/n,
 // (p + z²/2n − z·√(p(1−p)/n + z²/4n²)) / (1 + z²/n).
-func wilsonLower(up, down int64) float64 {
+func WilsonLower(up, down int64) float64 {
 	n := float64(up + down)
 	if n == 0 {
 		return 0

@@ -81,7 +81,7 @@ func checkPages(t *testing.T, x *Index, all []*Entry) {
 		for _, order := range []Order{Best, Worst, Disliked} {
 			if order == Disliked {
 				slices.SortFunc(want, func(a, b *Entry) int {
-					return cmp.Or(cmp.Compare(wilsonLower(b.Down, b.Up), wilsonLower(a.Down, a.Up)), cmp.Compare(a.Up-a.Down, b.Up-b.Down), cmp.Compare(a.Subject, b.Subject))
+					return cmp.Or(cmp.Compare(WilsonLower(b.Down, b.Up), WilsonLower(a.Down, a.Up)), cmp.Compare(a.Up-a.Down, b.Up-b.Down), cmp.Compare(a.Subject, b.Subject))
 				})
 			}
 			for _, count := range []int{1, 7, len(want), math.MaxInt} {
@@ -194,7 +194,7 @@ func TestWilsonLower(t *testing.T) {
 		up, down int64
 		want     float64
 	}{{0, 0, 0}, {1, 0, 0.20655}, {0, 9, 0}, {10, 0, 0.72247}, {90, 10, 0.82563}, {5, 5, 0.23659}, {600, 400, 0.56930}} {
-		if got := wilsonLower(c.up, c.down); math.Abs(got-c.want) > 5e-5 {
+		if got := WilsonLower(c.up, c.down); math.Abs(got-c.want) > 5e-5 {
 			t.Errorf("%d of %d: %.5f, want %.5f", c.up, c.up+c.down, got, c.want)
 		}
 	}
