@@ -34,10 +34,12 @@ const (
 
 	recountShare = 64 // Measure visits a shard whose number of buckets has changed by one in so many
 
-	// Below roomyLoad, only one in roomyPace calls of Measure visits an unchanged shard. Buckets
-	// would have to grow to four times their size in between to fill the node.
-	roomyLoad = 0.25
-	roomyPace = 4
+	// Below roomyLoad, Measure visits an unchanged shard only after roomyPace calls, and one more for
+	// each roomyBuckets of that shard, so its cost is bounded. All buckets would have to grow to four
+	// times their size in between to fill the node, and that takes longer in a larger table.
+	roomyLoad    = 0.25
+	roomyPace    = 4
+	roomyBuckets = 4096
 
 	// Below recountLoad, Measure visits only the new buckets of a shard that has grown. Recounting a
 	// table while it is loaded would visit each bucket about recountShare times.
@@ -59,7 +61,7 @@ type meter struct {
 	budget *memory.Budget
 	inUse  atomic.Pointer[[]series] // the series that have buckets; unlike the catalog, it needs no lock
 	turn   int                      // the shard to visit even if its number of buckets is the same
-	calls  int                      // of Measure
+	calls  int                      // of Measure since the last turn
 	shards [Shards]shardSize
 }
 
@@ -183,8 +185,10 @@ func (e *entry) footprint(leastCells int64) footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.calls++
-	hasTurn := all || m.calls%roomyPace == 0 || s.Budget().Usage().Load >= roomyLoad
+	isRested := m.calls >= roomyPace+int(m.shards[m.turn].buckets)/roomyBuckets
+	hasTurn := all || isRested || s.Budget().Usage().Load >= roomyLoad
 	if hasTurn {
+		m.calls = 0
 		m.turn = (m.turn + 1) % Shards
 	}
 	hasRoom := !all && s.Budget().Usage().Load < recountLoad
