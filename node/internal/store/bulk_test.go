@@ -3,8 +3,10 @@ package store_test
 import (
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
@@ -168,6 +170,37 @@ func TestMeasureFollowsTheTable(t *testing.T) {
 		}
 		if want := n.store.Measure(true).Tables[table]; got != want || want == 0 {
 			t.Errorf("%d buckets are measured as %d bytes, want %d", live, got, want)
+		}
+	})
+}
+
+// A record belongs to the bucket before it, also where one run of reordered entries ends.
+func TestLoadKeepsRecordsBehindTheirBucket(t *testing.T) {
+	seeds.Run(t, 12, func(t *testing.T, seed uint64) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		names := slices.Repeat([]string{"bench"}, 4*store.OrderedEntries)
+		for range 3 {
+			at := (1+random.IntN(3))*store.OrderedEntries + random.IntN(3) - 1
+			names[at] = []string{store.RecordsName, store.TombstoneName}[random.IntN(2)]
+		}
+		var p crdt.Packer
+		for i, name := range names {
+			p.Add(&crdt.Definition{Name: name}, strconv.Itoa(i), new(crdt.Bucket), 0, math.MaxInt)
+		}
+		var order []int
+		err := quotaNode(t, crdt.Lifetime).Buckets().EachByShard(p.Take(nil), func(in *crdt.Entry) {
+			i, _ := strconv.Atoi(string(in.Key))
+			if previous := order[max(0, len(order)-1):]; in.Limit != "bench" && !slices.Equal(previous, []int{i - 1}) {
+				t.Errorf("entry %d, of %s, follows %v", i, in.Limit, previous)
+			}
+			order = append(order, i)
+		})
+		if slices.IsSorted(order) && names[store.OrderedEntries-1] == "bench" {
+			t.Error("no bucket was reordered")
+		}
+		slices.Sort(order)
+		if n := len(order); err != nil || n != len(names) || len(slices.Compact(order)) != n {
+			t.Errorf("%d entries were visited, want each of %d once (%v)", n, len(names), err)
 		}
 	})
 }

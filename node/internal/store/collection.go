@@ -171,7 +171,7 @@ func (c *Collection) addGroup(ids []uint32, max int) (covered int, fits bool) {
 	if len(group) == 0 {
 		return 1, true // no bucket has ever had this ID, so skip it
 	}
-	c.prefetchEntries(group)
+	c.loaded += prefetchEntries(group)
 	for i, e := range group {
 		if !c.add(row{e, s, ids[i] & posMask}, ids[i], max) {
 			return i, false

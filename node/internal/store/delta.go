@@ -188,7 +188,7 @@ func (c *Collection) visit(s *shard, positions []uint32, f func(row)) {
 	for _, pos := range positions {
 		entries = append(entries, s.at(pos))
 	}
-	c.prefetchEntries(entries)
+	c.loaded += prefetchEntries(entries)
 	for _, pos := range positions {
 		if b := s.row(pos); b.live() {
 			f(b)

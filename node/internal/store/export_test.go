@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 )
 
@@ -12,6 +13,8 @@ import (
 const (
 	AheadEntries   = aheadEntries
 	OrderedEntries = orderedEntries
+	RecordsName    = recordsName
+	TombstoneName  = tombstoneName
 	PosMask        = posMask
 	SetItem        = setItem
 	SlotItem       = slotItem
@@ -21,6 +24,10 @@ const (
 var Owner = owner
 
 func (c *Collection) Store() *Store { return c.store }
+
+func (c *Collection) EachByShard(batch []byte, visit func(*crdt.Entry)) error {
+	return c.eachByShard(batch, visit)
+}
 
 func (s *Store) ForgetAll() { s.walk(false, func(b row) { s.erase(b) }) }
 

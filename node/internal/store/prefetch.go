@@ -29,31 +29,48 @@ func (c *Collection) prefetch(entries []crdt.Entry) {
 	if len(entries) < 2 {
 		return
 	}
-	t, force := c.store, c.store.InForce()
-	var in [aheadEntries]*shard
-	var tags [aheadEntries]uint32
-	var locked uint64
+	force := c.store.InForce()
+	wanted := make([]Wanted, 0, MaxPrefetch)
 	for i := range entries {
-		e := &entries[i]
-		hash := t.hash(keyOf(e))
-		in[i] = t.shard(hash)
-		if l := c.last.of(force, e); l != nil {
-			tags[i] = tag(hash, l.Series)
+		if l := c.last.of(force, &entries[i]); l != nil {
+			wanted = append(wanted, Wanted{l, keyOf(&entries[i])})
 		}
+	}
+	c.loaded += c.store.Prefetch(wanted)
+}
+
+// MaxPrefetch is the most buckets for one call of Prefetch.
+const MaxPrefetch = aheadEntries
+
+// Wanted names a bucket, which need not exist.
+type Wanted struct {
+	Limit *Limit
+	Key   string
+}
+
+// Prefetch loads buckets into the CPU's cache. Its result only keeps the compiler from removing the
+// loads.
+func (s *Store) Prefetch(buckets []Wanted) (loaded uint64) {
+	var in [MaxPrefetch]*shard
+	var tags [MaxPrefetch]uint32
+	var locked uint64
+	for i, b := range buckets {
+		hash := s.hash(b.Key)
+		in[i], tags[i] = s.shard(hash), tag(hash, b.Limit.Series)
 		locked |= 1 << shardNumber(hash)
 	}
-	t.lock(locked)
-	defer t.unlock(locked)
-	for i, s := range in[:len(entries)] {
-		c.loaded += s.index[int(tags[i])&(len(s.index)-1)]
+	s.lock(locked)
+	defer s.unlock(locked)
+	for i, sh := range in[:len(buckets)] {
+		loaded += sh.index[int(tags[i])&(len(sh.index)-1)]
 	}
-	found := make([]*entry, 0, aheadEntries)
-	for i, s := range in[:len(entries)] {
-		if pos := s.firstWithTag(tags[i]); pos != 0 {
-			found = append(found, s.at(pos))
+	found := make([]*entry, 0, MaxPrefetch)
+	for i, sh := range in[:len(buckets)] {
+		if pos := sh.firstWithTag(tags[i]); pos != 0 {
+			found = append(found, sh.at(pos))
 		}
 	}
-	c.prefetchEntries(found)
+	return loaded + prefetchEntries(found)
 }
 
 // firstWithTag returns the position of the first entry with this tag, which is most likely the one
@@ -68,8 +85,7 @@ func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 
 // prefetchEntries reads both cache lines of each entry, and then the keys and the slots. The caller
 // holds the locks of their shards.
-func (c *Collection) prefetchEntries(entries []*entry) {
-	var sum uint64
+func prefetchEntries(entries []*entry) (sum uint64) {
 	for _, e := range entries {
 		sum += uint64(e.series) + uint64(e.customer.Asked)
 	}
@@ -81,7 +97,7 @@ func (c *Collection) prefetchEntries(entries []*entry) {
 			sum += uint64(slots[0].Writer) + uint64(slots[len(slots)-1].N)
 		}
 	}
-	c.loaded += sum
+	return sum
 }
 
 // lastLimit caches the result of InForce.Of, as most entries have the same limit as the one before.

@@ -33,7 +33,6 @@ type saver struct {
 	chain  *chainReader // set while Load reads a value of a chain
 	pieces []byte       // see loadPiece
 
-	byShard  *shardOrder  // nil until eachByShard needs it
 	newSlots [8]crdt.Slot // holds the slots of a restored quota until the table has copied them
 
 	replayed replayedRows // set while Load reads a batch from the journal
@@ -272,7 +271,7 @@ func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) err
 	var invalid error
 	var isNews bool  // the latest bucket, which the next records belong to, has changed the table
 	var noted uint64 // the segments that c.reservations knows to be in this batch
-	err := eachEntry(&c.loader, batch, func(in *crdt.Entry) {
+	err := c.eachByShard(batch, func(in *crdt.Entry) {
 		c.store.noteEarlier(c.loader.Set)
 		if c.replayed != nil {
 			c.replay(in, made, clock)

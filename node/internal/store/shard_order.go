@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -14,25 +15,25 @@ const orderedEntries = 64 * Shards
 // shardOrder has the buffers of eachByShard.
 type shardOrder struct {
 	entries []crdt.Entry
-	shards  [Shards][]int // indexes into entries
+	lists   [Shards + 1][]int // indexes into entries: of each shard, and of those that keep their order
 	group   [aheadEntries]crdt.Entry
 }
 
+var shardOrders = sync.Pool{New: func() any { return new(shardOrder) }}
+
 // eachByShard is like eachEntry, but visits runs of entries of one shard. The entries of one key
-// keep their order.
+// keep their order, and so do tombstones and records, with the bucket before them.
 //
 // Keys and slots lie in memory in the order of their allocation. In the order of a batch, each
 // bucket of a shard would have its slots on another page, and every later walk and garbage
 // collection would miss the CPU's caches for each bucket.
 func (c *Collection) eachByShard(batch []byte, visit func(*crdt.Entry)) error {
-	if c.byShard == nil {
-		c.byShard = new(shardOrder)
-	}
-	o := c.byShard
+	o := shardOrders.Get().(*shardOrder)
+	defer shardOrders.Put(o)
 	err := c.loader.Open(batch)
 	for more := err == nil; more; {
 		more, err = o.read(&c.loader, c.store)
-		for _, indexes := range &o.shards {
+		for _, indexes := range &o.lists {
 			for some := range slices.Chunk(indexes, aheadEntries) {
 				group := o.group[:0] // copies, so that visit may replace a bucket's memory with its own
 				for _, i := range some {
@@ -53,18 +54,26 @@ func (c *Collection) eachByShard(batch []byte, visit func(*crdt.Entry)) error {
 
 // read decodes the next entries, and reports whether more may follow.
 func (o *shardOrder) read(reader *crdt.Unpacker, s *Store) (more bool, err error) {
-	for i := range o.shards {
-		o.shards[i] = o.shards[i][:0]
+	for i := range o.lists {
+		o.lists[i] = o.lists[i][:0]
 	}
-	for i := range orderedEntries {
-		if i == len(o.entries) {
+	n, isOrdered := 0, false
+	for ; n < orderedEntries; n++ {
+		if n == len(o.entries) {
 			o.entries = append(o.entries, crdt.Entry{})
 		}
-		if ok, err := reader.NextInto(&o.entries[i]); !ok {
-			return false, err
+		if more, err = reader.NextInto(&o.entries[n]); !more {
+			break
 		}
-		shard := &o.shards[shardNumber(s.hash(keyOf(&o.entries[i])))]
-		*shard = append(*shard, i)
+		name := o.entries[n].Limit
+		isOrdered = isOrdered || name == recordsName || name == tombstoneName
 	}
-	return true, nil
+	for i := range n {
+		list := Shards
+		if !isOrdered && i < n-1 { // the next entries may be the records of the last bucket
+			list = shardNumber(s.hash(keyOf(&o.entries[i])))
+		}
+		o.lists[list] = append(o.lists[list], i)
+	}
+	return more, err
 }
