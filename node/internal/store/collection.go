@@ -107,7 +107,10 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 			s.echoes = nil
 		}
 		var segments segmentSets
-		for _, pos := range s.dirty {
+		for i, pos := range s.dirty {
+			if i%stride == 0 {
+				c.loaded += s.prefetchAt(s.dirty[i:min(i+stride, len(s.dirty))])
+			}
 			here := s.row(pos)
 			id := here.id()
 			// The take that opens a slot in a small bucket is sent whole, so that peers notice if

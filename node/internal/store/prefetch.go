@@ -83,6 +83,15 @@ func (s *shard) firstWithTag(tag uint32) (pos uint32) {
 	}
 }
 
+// prefetchAt reads both cache lines of the entries at some positions. The caller holds the lock.
+func (s *shard) prefetchAt(positions []uint32) (sum uint64) {
+	for _, pos := range positions {
+		e := s.at(pos)
+		sum += uint64(e.series) + uint64(e.customer.Asked)
+	}
+	return sum
+}
+
 // prefetchEntries reads both cache lines of each entry, and then the keys and the slots. The caller
 // holds the locks of their shards.
 func prefetchEntries(entries []*entry) (sum uint64) {
