@@ -84,7 +84,7 @@ func (s *Service) commitAllUnlimited(parts []Result) {
 	if !s.Limiter.HasStrict() {
 		return
 	}
-	takes := make([]*Result, 0, 8)
+	takes := make([]*Result, 0, 16)
 	for i := range parts {
 		takes = append(takes, &parts[i])
 	}

@@ -70,7 +70,7 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 			r.Body, r.ContentLength = http.NoBody, 0
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
-		{"a batch of ten", 26, func() { // the limit and the key of each take, and six for the body
+		{"a batch of ten", 16, func() { // the key of each take, the limit, and five for the body
 			r.Body, r.ContentLength = io.NopCloser(strings.NewReader(batch)), int64(len(batch))
 			post("/v1/take", "")
 			r.Body, r.ContentLength = http.NoBody, 0

@@ -23,21 +23,22 @@ const maxTakes = 1000
 
 // batch is the body of POST /v1/take, and the working memory for it. It is pooled like call.
 type batch struct {
-	Takes  []batchTake `json:"takes"`
-	Atomic bool        `json:"atomic"`
+	Takes  batchTakes `json:"takes"`
+	Atomic bool       `json:"atomic"`
 
 	req     decision.Request
 	results []decision.Result
 	all     decision.Result
+	room    []byte // storage for a small body
 }
 
-var batches = sync.Pool{New: func() any { return new(batch) }}
+var batches = sync.Pool{New: func() any { return &batch{room: make([]byte, trustedLength)} }}
 
 // release returns a batch to the pool, unless it is unusually large.
 func (b *batch) release() {
 	if cap(b.Takes) <= maxTakes/4 {
-		clear(b.Takes[:cap(b.Takes)])
-		*b = batch{Takes: b.Takes[:0], results: b.results[:0], all: b.all}
+		clear(b.Takes)
+		*b = batch{Takes: b.Takes[:0], results: b.results[:0], all: b.all, room: b.room}
 		batches.Put(b)
 	}
 }
@@ -147,9 +148,33 @@ type batchTake struct {
 	invalid   error // a parameter whose value is neither a string nor a number
 }
 
-// UnmarshalJSONFrom reads a take. It keeps errors in t, so that they are reported with its index.
-func (t *batchTake) UnmarshalJSONFrom(in *jsontext.Decoder) error {
-	*t = batchTake{}
+// batchTakes reads its elements itself, because reflection would cost a third of that.
+type batchTakes []batchTake
+
+func (all *batchTakes) UnmarshalJSONFrom(in *jsontext.Decoder) error {
+	*all = (*all)[:0]
+	start, err := in.ReadToken()
+	switch {
+	case err != nil || start.Kind() == 'n':
+		return err
+	case start.Kind() != '[':
+		return errors.New("takes must be an array")
+	}
+	for previous := ""; in.PeekKind() != ']'; {
+		*all = append(*all, batchTake{})
+		t := &(*all)[len(*all)-1]
+		if err := t.read(in, previous); err != nil {
+			return err
+		}
+		previous = t.limit
+	}
+	_, err = in.ReadToken()
+	return err
+}
+
+// read keeps errors in t, so that they are reported with its index. It allocates no name for the
+// likely limit.
+func (t *batchTake) read(in *jsontext.Decoder, likely string) error {
 	if in.PeekKind() != '{' {
 		t.reject(errors.New("a take must be an object"))
 		return in.SkipValue()
@@ -160,7 +185,7 @@ func (t *batchTake) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 		}
 		raw, err := in.ReadValue()
 		if err == nil {
-			t.reject(t.set(name, raw))
+			t.reject(t.set(name, raw, likely))
 		}
 		return err
 	})
@@ -179,7 +204,7 @@ func (t *batchTake) readKeys(in *jsontext.Decoder) error {
 }
 
 // set stores any member but an object of keys.
-func (t *batchTake) set(name string, raw jsontext.Value) (err error) {
+func (t *batchTake) set(name string, raw jsontext.Value, likely string) (err error) {
 	switch lower := strings.ToLower(name); {
 	case lower != "limit" && lower != "key" && lower != "keys":
 		f := jsonFieldOf(name, raw)
@@ -192,6 +217,8 @@ func (t *batchTake) set(name string, raw jsontext.Value) (err error) {
 		err = errors.New("keys must be an object")
 	case raw.Kind() != '"':
 		err = errors.New("limit must be a string")
+	case string(raw[1:len(raw)-1]) == likely && !strings.Contains(likely, `\`):
+		t.limit = likely
 	default:
 		t.limit, err = readWord(raw)
 	}
@@ -232,14 +259,14 @@ func readBatch(w http.ResponseWriter, r *http.Request, in *batch) error {
 	if r.URL.RawQuery != "" {
 		return api.Refuse("a batch does not accept a query; %s", batchHelp)
 	}
-	body, err := readBody(w, r)
-	if err != nil {
-		return err
+	body := receive(w, r, in.room)
+	if body.err != nil {
+		return body.err
 	}
-	if len(body) > maxCommas && commas(body) > maxCommas { // to decode 340,000 takes of a megabyte takes 200 ms
+	if len(body.data) > maxCommas && commas(body.data) > maxCommas { // to decode 340,000 takes of a megabyte takes 200 ms
 		return api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
 	}
-	if err := readJSON(body, in, batchHelp); err != nil {
+	if err := readJSON(body.data, in, batchHelp); err != nil {
 		return err
 	}
 	if n := len(in.Takes); n < 1 || n > maxTakes {
