@@ -34,7 +34,7 @@ func TestRateLimitFieldsRoundUpAndNeverGoNegative(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		res := decision.Of(limiter.Ask{Decision: c.d})
-		s.setRateLimit(w.Header(), &res)
+		s.setRateLimit(w, &res)
 		var wire strings.Builder // the names are not spelt as Go would, so Get does not find them
 		w.Header().Write(&wire)
 		want := "RateLimit: " + c.field + "\r\nRateLimit-Policy: " + c.policy + "\r\n"

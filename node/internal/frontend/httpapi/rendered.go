@@ -48,8 +48,16 @@ func render(l *limiter.Limit) rendered {
 }
 
 // setRateLimit sets the header fields of a result.
-func (s *API) setRateLimit(h http.Header, res *decision.Result) {
-	headers.Set(h, res, s.headerOptions())
+func (s *API) setRateLimit(w http.ResponseWriter, res *decision.Result) {
+	addHeaders(w, res, s.headerOptions())
+}
+
+func addHeaders(w http.ResponseWriter, res *decision.Result, opts headers.Options) {
+	if direct, ok := w.(headers.Adder); ok {
+		headers.Add(direct, res, opts)
+	} else {
+		headers.Set(w.Header(), res, opts)
+	}
 }
 
 func (s *API) headerOptions() headers.Options {
@@ -85,11 +93,7 @@ var (
 // parameter. It returns the status.
 func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options, more *fixedField) int {
 	more.addTo(w)
-	if direct, ok := w.(headers.Adder); ok {
-		headers.Add(direct, res, opts)
-	} else {
-		headers.Set(w.Header(), res, opts)
-	}
+	addHeaders(w, res, opts)
 	status := http.StatusOK
 	if !res.Allowed {
 		status = http.StatusTooManyRequests

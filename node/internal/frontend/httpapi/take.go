@@ -71,17 +71,23 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	if !res.Allowed {
 		b = append(append(append(b, `,"reason":"`...), res.Reason...), '"')
 	}
-	if again := res.Key.Again(); again != nil {
-		b = strconv.AppendBool(append(b, `,"again":`...), *again)
-	}
-	if applied := decision.Applied(res); applied != nil {
-		b = strconv.AppendBool(append(b, `,"applied":`...), *applied)
-	}
+	b = appendOutcome(b, res)
 	if d.LockedFor > 0 {
 		b = append(b, `,"locked":true`...)
 	}
 	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 || d.Chain.Summed || d.Chain.Former != nil {
 		b = s.appendMore(b, res)
+	}
+	return b
+}
+
+// appendOutcome appends whether a request was a repeat, and whether the log of strict limits has it.
+func appendOutcome(b []byte, res *decision.Result) []byte {
+	if again := res.Key.Again(); again != nil {
+		b = strconv.AppendBool(append(b, `,"again":`...), *again)
+	}
+	if applied := decision.Applied(res); applied != nil {
+		b = strconv.AppendBool(append(b, `,"applied":`...), *applied)
 	}
 	return b
 }
@@ -108,12 +114,18 @@ func (s *API) appendMore(b []byte, res *decision.Result) []byte {
 // appendLimit is what one limit says.
 func (s *API) appendLimit(b []byte, res *decision.Result, a *limiter.Ask) []byte {
 	f := s.rendered.Of(a.Limit)
-	b = append(b, f.limit...)
-	b = appendString(b, a.Limit.Shown(a.Key))
-	b = append(b, `,"cost":`...)
-	b = strconv.AppendInt(b, a.Cost, 10)
-	b = append(b, `,"remaining":`...)
-	b = strconv.AppendInt(b, a.Level.Whole(), 10)
+	b = append(f.appendCost(b, a), `,"remaining":`...)
+	return s.appendTerms(strconv.AppendInt(b, a.Level.Whole(), 10), f, res, a)
+}
+
+// appendCost appends the fields "limit", "key" and "cost".
+func (f *rendered) appendCost(b []byte, a *limiter.Ask) []byte {
+	b = appendString(append(b, f.limit...), a.Limit.Shown(a.Key))
+	return strconv.AppendInt(append(b, `,"cost":`...), a.Cost, 10)
+}
+
+// appendTerms appends the capacity, the refill rate and the window.
+func (s *API) appendTerms(b []byte, f *rendered, res *decision.Result, a *limiter.Ask) []byte {
 	if a.Chain.Summed {
 		return s.appendChainTerms(b, res.Terms(a))
 	}

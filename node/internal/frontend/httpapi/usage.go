@@ -16,7 +16,7 @@ import (
 // bucket handles GET /v1/buckets/{limit}/{key}, which reads a bucket without consuming tokens. For
 // a group, it returns the bucket of each limit that is not in shadow mode.
 func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
-	s.setRateLimit(w.Header(), &c.res)
+	s.setRateLimit(w, &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
 	for i, a := range c.res.Asks() {
 		body := s.bucketBody(c, i)
