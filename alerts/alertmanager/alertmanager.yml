@@ -43,9 +43,9 @@ route:
       group_interval: 30s
       repeat_interval: 1m
 
-    # Failover applies to one node, so each node has its own receiver. A node's alerts form one group: the
+    # Backup buckets are switched per node, so each node has its own receiver. A node's alerts form one group: the
     # webhook enables its backup buckets while any of them fires, and disables them when all have resolved.
-    # Failover expires after an hour, so repeat_interval must be shorter than that.
+    # The switch expires after an hour, so repeat_interval must be shorter than that.
     - matchers: [failover = backup, node = edge-1]
       receiver: failover-edge-1
       group_by: &failover [job, node]

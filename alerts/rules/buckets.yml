@@ -23,8 +23,8 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
 
-      # Switches failover, and notifies nobody. It has neither the name nor the labels by which a page is silenced, because
-      # a silence holds back webhooks too. A node forgets its failover when it restarts, so "started" then makes a new alert.
+      # Switches the backup buckets, and notifies nobody. It has neither the name nor the labels by which a page is silenced, because
+      # a silence holds back webhooks too. A node forgets the switch when it restarts, so "started" then makes a new alert.
       - alert: OpenClawFailover
         expr: |
           count_values by (namespace, node, failover_cluster) ("started", label_replace(
@@ -39,7 +39,7 @@ groups:
           failover: backup
         annotations:
           summary: "{{ $labels.node }} should use its backup buckets"
-          description: "Refill is low on node {{ $labels.node }} of cluster {{ $labels.failover_cluster }}. This alert is meant for that node's failover webhook. If it reaches a person, Alertmanager has no route to the node."
+          description: "Refill is low on node {{ $labels.node }} of cluster {{ $labels.failover_cluster }}. This alert is meant for the webhook that turns on that node's backup buckets. If it reaches a person, Alertmanager has no route to the node."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawfailover
 

@@ -1,6 +1,6 @@
 # Alerts about the majority of the voters. The first three name the cause of an outage, and so give its incident
 # its title. They fire before the alerts for its symptoms, and resolve after them. keep_firing_for also makes
-# a fault that returns within two minutes one incident. It must not be set on an alert that switches failover.
+# a fault that returns within two minutes one incident. It must not be set on an alert that switches backup buckets.
 # The recording rules are in this group, because another one would add up to an interval of delay.
 #
 #   Alert                          Its records

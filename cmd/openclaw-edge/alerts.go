@@ -22,7 +22,7 @@ type alertsTestCmd struct {
 }
 
 func (*alertsTestCmd) Help() string {
-	return `The command posts a critical alert, which wakes the person on call and resolves after five minutes. It starts no failover, and needs
+	return `The command posts a critical alert, which wakes the person on call and resolves after five minutes. It turns on no backup bucket, and needs
 no running node. It prints each integration that the alert was routed to, and whether that has accepted a notification.
 
 The exit code is 1 if a notification fails or is not sent, if the alert is silenced, is routed like a warning or reaches no

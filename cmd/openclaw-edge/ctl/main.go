@@ -62,7 +62,7 @@ type flags struct {
 	Ratings ratingsCmd `cmd:"" help:"Show, rank, moderate, import or export ratings." requires:"the read token or the API token, if the node has one"`
 
 	Refill   refillCmd   `cmd:"" group:"Operate a cluster" help:"Pause or resume refill on a node, to test alerts." requires:"the operator token"`
-	Failover failoverCmd `cmd:"" help:"Turn a node's local fallback allowance on or off." requires:"the operator token"`
+	Failover failoverCmd `cmd:"" help:"Turn a node's backup buckets on or off." requires:"the operator token"`
 	Snapshot snapshotCmd `cmd:"" help:"Write a snapshot to storage now." requires:"the operator token"`
 	Backup   backupCmd   `cmd:"" help:"Save the cluster's data to a file." requires:"the operator token"`
 	Restore  restoreCmd  `cmd:"" help:"Merge a backup into the cluster." requires:"the operator token"`

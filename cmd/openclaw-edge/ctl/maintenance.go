@@ -43,8 +43,8 @@ type failoverCmd struct {
 }
 
 func (*failoverCmd) Help() string {
-	return `Use it when a node has lost its majority and its clients cannot move to another node. Limits that have a "backup" setting then admit
-requests from a local backup bucket, in addition to the cluster-wide limit. Failover turns itself off after one hour.`
+	return `Use it when a node's refill is paused or slow; one that is cut off uses its backup buckets by itself. Limits that have a "backup" setting
+then admit requests from them, in addition to the cluster-wide limit. They turn off again after one hour. No caller is moved to another node.`
 }
 
 func (*failoverCmd) Examples() string {

@@ -104,7 +104,7 @@ func taken(t *api.Take) string {
 	case !t.Allowed:
 		word, end = "denied", "; retry in "+span(float64(t.RetryAfterMS))
 	case t.Backup:
-		end = "; served from the backup bucket because refill has stopped on this node or failover is on"
+		end = "; served from the backup bucket because refill has stopped on this node or backup buckets are turned on"
 	}
 	if t.Locked {
 		end = ", locked out" + end

@@ -47,8 +47,8 @@ var (
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")
 
 	descReady    = desc("ready", "1 if this node is ready for traffic, 0 if /readyz returns 503.")
-	descFailover = desc("failover_active", "1 while an operator or Alertmanager has turned failover on for this node.")
-	descBackups  = desc("failover_backup_limits", "Number of limits that have a backup. Failover has no effect if it is 0.")
+	descFailover = desc("failover_active", "1 while an operator or Alertmanager has turned on this node's backup buckets.")
+	descBackups  = desc("failover_backup_limits", "Number of limits that have a backup. If it is 0, turning on backup buckets has no effect.")
 	descDisk     = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
 	descRejected   = desc("callers_rejected", "1 while this node has the finding callers_rejected for the cause, otherwise 0.", "cause")

@@ -223,6 +223,6 @@ func (n *Limiter) SetFailover(on bool) {
 		end = n.refill.Local.Load() + int64(failoverFor)
 	}
 	if was := n.failoverEnd.Swap(end) > 0; was != on {
-		n.log.Warn("failover", "on", on)
+		n.log.Warn("backup buckets switched", "on", on)
 	}
 }

@@ -24,7 +24,7 @@ const exampleLimits = `limits:
     refill_rate: 10        # then 10 per second
     # Who refills in a partition: the majority (quorum), each side its part (share), or each side in full (open).
     on_partition: quorum
-    # What a node admits on top of that while it is cut off, or after a failover. Delete it to deny instead.
+    # The backup bucket: what a node admits on top of that while it is cut off. Delete it to deny instead.
     backup: {capacity: 10, refill_rate: 1}
   - {name: votes, capacity: 20, refill_rate: 10/m, backup: {capacity: 5, refill_rate: 5/m}}
 ratings: {limit: votes}    # only for the Rating API
@@ -33,7 +33,7 @@ ratings: {limit: votes}    # only for the Rating API
 const configTail = `
 # trusted_proxies: [10.0.0.5]   # proxies on other machines, which report their clients' addresses
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
-admin: {token_env: OPENCLAW_ADMIN_TOKEN}   # lets Alertmanager turn failover on
+admin: {token_env: OPENCLAW_ADMIN_TOKEN}   # lets Alertmanager turn on backup buckets
 %stls: {cert: edge.pem, key: edge.key}
 
 gossip:

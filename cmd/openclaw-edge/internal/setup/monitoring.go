@@ -25,7 +25,8 @@ scrape_configs:
 
 const alertmanagerHead = `# Requires Alertmanager 0.25 or later, and expects this directory in /etc/prometheus.
 #
-# Failover works as it is. To be notified, write these files, or delete the settings that name them:
+# The routes that turn on backup buckets work as they are. To be notified, write these files, or delete
+# the settings that name them:
 #
 #   secrets/pagerduty_key   the integration key of a PagerDuty service
 #   secrets/slack_url       the URL of a Slack webhook

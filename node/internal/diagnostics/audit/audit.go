@@ -42,7 +42,7 @@ var (
 	WithdrawVotes = Action{"withdraw_votes", "votes withdrawn", slog.LevelWarn}
 	RemoveRatings = Action{"remove_ratings", "ratings removed", slog.LevelWarn}
 	Forget        = Action{"forget", "node removed from the member list", slog.LevelWarn}
-	Failover      = Action{"failover", "failover set", slog.LevelWarn}
+	Failover      = Action{"failover", "backup buckets set", slog.LevelWarn}
 	Refill        = Action{"refill", "refill pause set", slog.LevelWarn}
 )
 

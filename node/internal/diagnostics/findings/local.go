@@ -135,7 +135,7 @@ func (d *diagnosis) checkSettings() {
 	})
 	add(d.Failover && !d.HasBackups, finding{
 		id: "failover", severity: warning,
-		problem: "failover is on, but has no effect, because no limit has a backup",
+		problem: "backup buckets are enabled, but that has no effect, because no limit has a backup",
 		action:  "add backup to the limits that must keep serving",
 	})
 	add(d.Failover && d.HasBackups, finding{

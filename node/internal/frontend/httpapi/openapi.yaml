@@ -1461,7 +1461,7 @@ paths:
       security: *operator
       parameters: [{name: "on", in: query, schema: *boolean}]
       requestBody: {content: {application/json: {schema: {type: object}}}}
-      responses: {"200": {description: The new state., content: {application/json: {schema: {type: object, required: [failover], properties: {failover: *boolean, no_backup: {type: boolean, description: "True if failover is on but has no effect, because no limit has a backup."}}}}}}, default: *error}
+      responses: {"200": {description: The new state., content: {application/json: {schema: {type: object, required: [failover], properties: {failover: *boolean, no_backup: {type: boolean, description: "True if the backup buckets are on but have no effect, because no limit has a backup."}}}}}}, default: *error}
   /-/snapshot:
     post:
       operationId: snapshot
