@@ -14,10 +14,10 @@ import (
 func TestVotingWorksWithTheFirstConfigsOfTheDocuments(t *testing.T) {
 	tier.Tool(t, "curl")
 	all := documents(t)
-	for _, name := range []string{"README.md", manual + "start.md", manual + "tutorial.md", manual + "operations/deploy.md"} {
+	for _, name := range []string{"README.md", manual + "start.md", manual + "tutorial.md", manual + "operations/deploy.md", manual + "operations/maintain.md"} {
 		t.Run(path.Base(name), func(t *testing.T) {
 			r := newReader(t, "")
-			config, _, _ := strings.Cut(blocks(all[name], "yaml")[0], "gossip:\n") // the checklist's peers do not exist
+			config, _, _ := strings.Cut(blocks(all[name], "yaml")[0], "gossip:\n") // the peers do not exist
 			if err := os.WriteFile(filepath.Join(r.dir, "edge.yaml"), []byte(config), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -76,7 +76,7 @@ type limitSchema struct {
 	OnPartition at[crdt.Policy]                     `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
 	MaxBuckets  at[uint64]                          `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, buckets with at most one token used are evicted, also after a lower setting, and then new bucket keys share overflow buckets. Strict limits and quotas of one token deny new keys instead."`
 	TTL         at[time.Duration]                   `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept at least until its window ends."`
-	Backup      *backupSchema                       `yaml:"backup" doc:"Local fallback allowance, used while a partition has stopped refilling on this node, or after 'openclaw-edge failover on'. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
+	Backup      *backupSchema                       `yaml:"backup" doc:"The backup bucket: a local allowance, used while a partition has stopped refilling on this node, or after 'openclaw-edge failover on'. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
 
 	inFlight bool // InFlight is true; set by reader.inFlight
 }

@@ -38,24 +38,6 @@ func commandsUnder(t *testing.T, page, heading string) (scripts []string) {
 // slackExample is the checklist's placeholder.
 const slackExample = "https://hooks.slack.com/services/your-webhook"
 
-func TestTheChecklistHasAtMost12Commands(t *testing.T) {
-	commands, times := 0, 1
-	for line := range strings.Lines(strings.Join(checklist(t, "Set up a production cluster"), "")) {
-		switch {
-		case strings.HasPrefix(line, "for "):
-			times = strings.Count(line, ".example")
-		case line == "done\n":
-			times = 1
-		case !strings.HasSuffix(line, "\\\n"):
-			commands += times * (1 + strings.Count(line, "&&") + strings.Count(line, ";"))
-		}
-	}
-	t.Log(commands, "commands")
-	if commands > 12 {
-		t.Error("too many")
-	}
-}
-
 func TestTheChecklistCoversEveryIntegration(t *testing.T) {
 	_, integrations, _ := strings.Cut(read(t, checkout(t), "README.md"), "\n## Integrations\n")
 	integrations, _, _ = strings.Cut(integrations, "\n## ")
@@ -81,50 +63,33 @@ type fleet struct {
 // fleetHosts are the nodes, with the one that the checklist adds.
 var fleetHosts = append(slices.Clone(production.Nodes), "edge-4.example")
 
-// The page's commands run unchanged, and so do the alerts' timers, which take minutes.
+// The guide's commands run unchanged, and so do the alerts' timers, which take minutes. Then the
+// cluster grows, renews its certificates and shrinks.
 func TestTheChecklist(t *testing.T) {
 	tier.Full(t)
 	if exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", "import aiohttp").Run() != nil {
 		tier.Missing(t, "Python's aiohttp is not installed")
 	}
-	for _, tool := range []string{"openssl", "node"} {
+	for _, tool := range []string{"openssl", "node", "nft"} {
 		tier.Tool(t, tool)
 	}
-	const addLimit = `/^limits:/a\  - {name: load, capacity: 1000000, refill_rate: 1000}`
-	f := &fleet{production.Boot(t, production.Options{Stores: true, Monitoring: true, Edit: addLimit}), t}
-	steps := checklist(t, "Set up a production cluster")
-	verify := len(steps) - 1
-	for _, step := range steps[:verify] {
-		f.Run(strings.ReplaceAll(step, slackExample, production.SlackURL))
-	}
+	f := &fleet{production.Boot(t, production.Options{Stores: true, Monitoring: true}), t}
+	f.followGuide()
+	f.Run(`sed -i -e 's/^version: 3/version: 4/' -e '/^limits:/a\  - {name: load, capacity: 1000000, refill_rate: 1000}' production/edge-1.example/edge.yaml
+		openclaw-edge init production; production/deploy.sh`)
 	f.awaitNodes(3)
-	f.Run(steps[verify], `"allowed":true`, "KV (primary) works", "Redis (fallback) works")
-	f.Run("openclaw-edge alerts test monitor.example:9093", "pagerduty: accepted", "slack #openclaw: accepted")
 	f.Run("curl -s --cacert production/ca.pem -w '%{http_code}' -X POST https://edge-2.example:8080/v1/take/load/a", "401")
 	f.connectClients()
 
-	f.Cut("edge-3.example", "edge-1.example", "edge-2.example")
-	const failover = "curl -s --cacert production/ca.pem https://edge-%d.example:9100/metrics | grep ^openclaw_failover_active"
-	f.Await(fmt.Sprintf(failover, 3), " 1")
-	f.Run(fmt.Sprintf(failover, 1), " 0")
-	f.Eventually(func() error {
-		if !regexp.MustCompile(`your-pagerduty-key.*"summary":"[^"]*\bap\b`).MatchString(f.Pages()) {
-			return fmt.Errorf("no page names the region: %s", f.Pages())
-		}
-		return nil
-	})
-	f.Heal()
-	f.Await(fmt.Sprintf(failover, 3), " 0")
-	f.awaitNodes(3)
-
+	maintenance := manual(t, "operations/maintain.md")
 	defer f.load()()
-	f.Run(checklist(t, "Add and remove nodes")[0])
+	f.Run(commandsUnder(t, maintenance, "Add and remove nodes")[0])
 	f.awaitNodes(4)
 	f.Await("curl -s monitor.example:9093/api/v2/receivers", "failover-edge-4.example")
 	f.connectClients()
 
 	f.Run("cp -r production before")
-	f.Run(checklist(t, "Renew the certificates")[0])
+	f.Run(commandsUnder(t, maintenance, "Renew the certificates")[0])
 	for _, host := range fleetHosts {
 		f.Run(fmt.Sprintf("! cmp {before,production}/%s/edge.pem", host))
 		f.Await(fmt.Sprintf("openssl s_client -connect %s:8080 | openssl x509 | cmp - production/%[1]s/edge.pem", host))

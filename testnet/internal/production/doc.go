@@ -1,4 +1,4 @@
-// Package production runs the cluster that the manual's checklist makes, for tests: the files of
+// Package production runs the cluster that the deployment guide makes, for tests: the files of
 // openclaw-edge init, with TLS, required tokens and a memory limit, on machines in distant regions.
 // It needs Linux and root.
 //
@@ -20,6 +20,6 @@
 // The directory standins has the scripts that replace the boot, ssh, sudo and systemctl. A test
 // package that starts a cluster calls process.Cleanup in its TestMain.
 //
-// This package's own tests run the checklist and the manual's later procedures, and connect every
+// This package's own tests run that guide and the manual's later procedures, and connect every
 // kind of caller to the cluster.
 package production

@@ -41,7 +41,7 @@ func (l *life) renew() {
 		}
 		return nil
 	})
-	l.deploy(l.steps("operations/deploy.md", "Renew the certificates", 1)[0])
+	l.deploy(l.steps("operations/maintain.md", "Renew the certificates", 1)[0])
 	l.checkCertificates()
 	l.Run("openssl x509 -in production/edge-3.example/edge.pem -checkend 31536000")
 }
@@ -49,7 +49,7 @@ func (l *life) renew() {
 func (l *life) replaceCA() {
 	const forCallers = "give all callers the new production/ca.pem"
 	var steps []string
-	for _, m := range regexp.MustCompile("(?m)^\\d\\. `(--[a-z-]+)`").FindAllStringSubmatch(manual(l.t, "operations/deploy.md"), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\d\\. `(--[a-z-]+)`").FindAllStringSubmatch(manual(l.t, "operations/maintain.md"), -1) {
 		steps = append(steps, "openclaw-edge init production "+m[1])
 	}
 	l.Run("cp production/ca.pem old-ca.pem")

@@ -194,7 +194,7 @@ func (l *life) repeatFirstStep() {
 // recovered directory.
 func (l *life) recoverDirectory() {
 	l.Run("mv production lost")
-	l.deploy(l.steps("operations/deploy.md", "Recover a lost directory", 1)[0])
+	l.deploy(l.steps("operations/maintain.md", "Recover a lost directory", 1)[0])
 	l.Run("diff -r -x init.json -x install.sh -x deploy.sh -x 'ca.key*' lost production && rm -r lost")
 	l.replaceCA()
 }
