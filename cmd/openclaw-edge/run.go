@@ -97,6 +97,7 @@ func greet(w io.Writer, c *config.Config, a config.Addresses, hasNewDataDir bool
 		others = ", and at the other addresses of this machine"
 	}
 	fmt.Fprintf(w, "  API     %s://%s%s\n  metrics %s://%s/metrics\n  gossip  %s\n", scheme, fromHere(a.HTTP), others, scheme, fromHere(a.Metrics), a.Gossip)
+	fmt.Fprintf(w, "  page    %s://%s/ (status and customers)\n", scheme, fromHere(a.HTTP))
 	if c.HTTPSocket != "" {
 		fmt.Fprintf(w, "  socket  %s\n", c.HTTPSocket)
 	}

@@ -20,6 +20,9 @@ func TestTheGreetingHasAnAddressToCall(t *testing.T) {
 		if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "[::]") {
 			t.Errorf("%s: %s", bound, &out)
 		}
+		if page := "page    " + strings.TrimSuffix(want, "v1/take/") + " "; !strings.Contains(out.String(), page) {
+			t.Errorf("%s: no %q in %s", bound, page, &out)
+		}
 	}
 }
 

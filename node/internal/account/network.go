@@ -83,6 +83,12 @@ func (s *Service) CheckClient(key, value string) error {
 	return nil
 }
 
+// IsNetwork reports whether a customer is a network of several clients, which has no usage of its own.
+func IsNetwork(s *Service, key, value string) bool {
+	n := s.networkOf(key, value)
+	return n.isWide() && (n.Addr().Is4() || !n.counted)
+}
+
 // clientBits returns the prefix lengths that limits count as one client of a key, in the address
 // family of a. It is empty if the key is not the client's address.
 func (s *Service) clientBits(name string, a netip.Addr) (lengths []int) {

@@ -29,9 +29,15 @@ func (s *Service) TopUpsAfter(l *limit.Limit, key, after string) api.TopUps {
 
 // LatestTopUps returns a key's latest top-ups in the current window, newest first.
 func (s *Service) LatestTopUps(l *limit.Limit, key string) []api.TopUp {
-	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.Expired })
-	slices.SortFunc(all, func(a, b api.TopUp) int { return cmp.Or(b.At.Compare(a.At), strings.Compare(b.ID, a.ID)) })
+	all := slices.DeleteFunc(AllTopUps(s, l, key), func(t api.TopUp) bool { return t.Expired })
 	return all[:min(len(all), latestTopUps)]
+}
+
+// AllTopUps returns all of a key's top-ups that the node remembers, newest first.
+func AllTopUps(s *Service, l *limit.Limit, key string) []api.TopUp {
+	all := s.topUps(l, key)
+	slices.SortFunc(all, func(a, b api.TopUp) int { return cmp.Or(b.At.Compare(a.At), strings.Compare(b.ID, a.ID)) })
+	return all
 }
 
 func (s *Service) topUps(l *limit.Limit, key string) []api.TopUp {

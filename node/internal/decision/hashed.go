@@ -54,6 +54,12 @@ func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key,
 	return k, err
 }
 
+// NamesBucket reports whether a request would act on the given bucket of a limit.
+func NamesBucket(s *Service, req *Request, l *limiter.Limit, bucket string) bool {
+	k, err := s.keyOf(req, new(Result), l)
+	return err == nil && k.Bucket == bucket
+}
+
 // noteSecrets sets the flags behind AssumedSecret and UnusedSecret, if a value that looks like a
 // hash was read as a secret and hashed into k.
 func (s *Service) noteSecrets(res *Result, l *limiter.Limit, k *key.Key, values []string) {

@@ -133,6 +133,7 @@ var exchanges = []struct {
 	{"POST /v1/reset/missing/nobody", "", 200},
 	{"GET /v1/top?n=5", "", 200},
 	{"GET /v1/stats", "", 200},
+	{"GET /page/customer?key=org=acme&typed=true&all_top_ups=true", "", 200},
 	{"GET /v1/cluster", "", 200},
 	{"GET /v1/status", "", 200},
 	{"POST /-/snapshot", "", 200},

@@ -105,7 +105,7 @@ const maxActor = 128
 func printable(actor string) string {
 	var b strings.Builder
 	for _, r := range strings.TrimSpace(actor) {
-		if r == utf8.RuneError || !unicode.IsPrint(r) {
+		if r == utf8.RuneError || !unicode.IsPrint(r) && !unicode.Is(unicode.Join_Control, r) { // Persian and Indic names have joiners
 			r = '?'
 		}
 		if b.Len()+utf8.RuneLen(r) > maxActor {

@@ -84,6 +84,7 @@ func TestManyActorsDoNotFloodTheLog(t *testing.T) {
 
 func TestActorIsBoundedText(t *testing.T) {
 	for actor, want := range map[string]string{
+		"علی\u200cرضا":                 "علی\u200cرضا",
 		"José Núñez":                   "José Núñez",
 		"ann\n\x1b[2J\xff\u202e":       "ann??[2J??",
 		"a" + strings.Repeat("é", 100): "a" + strings.Repeat("é", 63),

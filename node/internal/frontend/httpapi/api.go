@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/singleflight"
@@ -49,7 +50,8 @@ type API struct {
 	rendered *limit.Derived[rendered] // of each limit
 	ranks    singleflight.Group       // see top and stats
 
-	cursors customerCursors
+	cursors    customerCursors
+	pageWrites pageWrites
 
 	untrusted     prometheus.Counter // see noteUntrusted
 	saidUntrusted atomic.Bool
@@ -129,6 +131,7 @@ func New(cfg Config) *API {
 	}
 	cfg.Metrics.MustRegister(s.requests, s.took, s.untrusted)
 	s.start = decision.GateOf(cfg.Limiter)
+	s.pageWrites = pageWrites{byID: map[string]*pageWrite{}, since: time.Now()}
 	s.buildRoutes()
 	return s
 }

@@ -1591,6 +1591,18 @@ paths:
       tags: [operations]
       security: []
       responses: {"200": {description: The page., content: {text/html: {}}}, default: *error}
+  /page/customer:
+    get:
+      operationId: getCustomerPageData
+      summary: Read the data of the customer page
+      description: Only for the page, because any release may change it. Programs should use /v1/usage.
+      tags: [operations]
+      security: *read
+      parameters:
+        - {name: key, in: query, required: true, description: "KEY=VALUE, once for each key.", schema: {type: array, items: *string}}
+        - {name: typed, in: query, description: A person has entered the keys., schema: *boolean}
+        - {name: all_top_ups, in: query, description: List more than the latest top-ups., schema: *boolean}
+      responses: {"200": {description: The data., content: {application/json: {schema: {type: object}}}}, default: *error}
   /page/{file}:
     get:
       operationId: getStatusPageAsset

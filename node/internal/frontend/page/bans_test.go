@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/chromium"
 	"github.com/openclaw/edge/testnet/local"
@@ -51,7 +53,7 @@ func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
 	for i := range 30 {
 		d.want(http.StatusOK, 0, fmt.Sprintf("POST /v1/charge/trap/192.0.2.%d?cost=1", i), "")
 	}
-	d.Until("the list is cut", chromium.Says("#bans-title", "32")+" && "+chromium.Says("#bans-card", "Only the 20 longest"))
+	d.Until("the list is cut", chromium.Says("#bans-title", "32 in all")+" && "+chromium.Says("#bans-card", "are listed. Search"))
 
 	d.want(http.StatusOK, 0, "POST /v1/charge/slow/192.0.2.29?cost=1", "")
 	d.want(http.StatusTooManyRequests, 0, "POST /v1/take/slow/192.0.2.29", "")
@@ -59,4 +61,21 @@ func TestAnOperatorSeesAndLiftsABan(t *testing.T) {
 	d.click(`#denials a[href^="#ip=192.0.2.29"]`)
 	d.Until("a ban outlasts a short lockout", `/banned for (1\sh|\d\d\smin)/.test(document.querySelector('[data-usage="slow"]').innerText)`)
 	d.Quiet()
+}
+
+func TestTheListOfBansHasLockoutsAndIsCurrent(t *testing.T) {
+	d, _, _ := openDesk(t, 2, bansConfig)
+	for i := range 30 {
+		d.want(http.StatusOK, 0, fmt.Sprintf("POST /v1/charge/trap/192.0.2.%d?cost=1", i), "")
+	}
+	d.takeUntil(http.StatusTooManyRequests, 1, "login", "user=ann")
+	const ann = `#bans a[href="#user=ann"]`
+	d.Until("longer bans do not hide a lockout", chromium.Says("#bans-title", "31 in all")+" && "+visible(ann))
+	d.click(ann)
+	d.submit("reset", nil)
+	d.Until("the lockout has ended", chromium.Says("#receipt", "Reset login"))
+	d.click("#close")
+	d.Until("the list no longer has it", "!"+visible(ann))
+	d.Do(chromedp.SendKeys("#bans-find", "192.0.2.9"))
+	d.Until("any key can be found", `document.querySelectorAll("#bans tbody tr").length === 1 && `+chromium.Says("#bans", "192.0.2.9"))
 }

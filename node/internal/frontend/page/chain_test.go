@@ -31,7 +31,7 @@ func TestAChainIsOneBalance(t *testing.T) {
 	d := desk{b, t, w.Machines()}
 	topUp := func(limit, tokens, warning, receipt string) {
 		d.click(`[data-usage="` + limit + `"] [data-action="topup"]`)
-		d.Until("it says what will happen", chromium.Says("#sure-text", warning))
+		d.Until("it says what will happen", chromium.Says("#sure", warning))
 		d.Do(chromedp.SendKeys(`#sure [name="tokens"]`, tokens))
 		d.confirm(receipt)
 	}

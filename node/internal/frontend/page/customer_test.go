@@ -257,7 +257,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.confirm("by 500")
 	d.allowed()
 	d.Until("the top-up counts once", chromium.Says(`[data-usage="monthly"]`, "1,000 of 1,500 used"))
-	if sent := topUps(); len(sent) != 2 || sent[0].Get("X-Actor") != "Zoë Łoś" {
+	if sent := topUps(); len(sent) != 2 || sent[0].Get("X-Actor") != url.PathEscape("Zoë Łoś") {
 		t.Errorf("want one top-up and one retry, both by Zoë Łoś; got %v", sent)
 	}
 	d.takeUntil(http.StatusOK, 2, "monthly", exhausted)

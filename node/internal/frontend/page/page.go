@@ -3,14 +3,16 @@
 //	page.html   what it shows, empty
 //	page.js     asks the node once a second while somebody looks, and does what its buttons say
 //	wrong.js    says in words what is wrong, and what to do
-//	views.js    members, limits, keys, stores
-//	denials.js  the denial log
-//	bans.js     who is banned or locked out
-//	customer.js the customer page, verdict.js its first lines, actions.js the changes that it offers
-//	confirm.js  the dialog that confirms a change
+//	members.js, limits.js, keys.js, stores.js, denials.js, bans.js  one view each
+//	lookup.js   which customer is open
+//	customer.js the customer page, verdict.js its first lines, account.js and usage.js its parts
+//	actions.js  the changes that it offers, confirm.js their dialog, writes.js sends and retries them
 //	pointer.js  keeps the button under the pointer in place
-//	api.js      the token and requests, format.js numbers and times
+//	api.js      the token and requests, format.js numbers and times, list.js lists
 //	look.css    the look, dom.js how elements are made: the testnet's page has them, too
+//
+// The node decides whom a key names and which writes a limit accepts (httpapi/customerpage.go), and that a retried write counts once
+// (httpapi/once.go).
 //
 // The page is files alone. All that it knows comes from the API, with the token of who looks. So a node that nobody looks at
 // pays nothing. It has no build step, and a strict policy: text of clients, such as keys, can never become code.

@@ -45,8 +45,8 @@ func TestThePageIsSmallAndLoadsNothingFromElsewhere(t *testing.T) {
 		}
 	}
 	t.Logf("%d bytes", size)
-	if size > 90_000 {
-		t.Errorf("%d bytes over the wire, want at most 90,000", size)
+	if size > 115_000 {
+		t.Errorf("%d bytes over the wire, want at most 115,000", size)
 	}
 }
 

@@ -1,77 +1,185 @@
-// What an operator can do for a customer. Each function returns the argument of confirm, with a receipt(body) that describes the result.
-// A subject is {name, query} for a bucket, and {name, path} for an account. Its name is for display only.
+// What an operator can do for a customer. Each function returns the argument of confirm. All URLs come from the node's data about the customer.
 
+import { session } from "./api.js";
+import { confirm } from "./confirm.js";
 import { h, number } from "./dom.js";
 import { date } from "./format.js";
+import { withQuery } from "./writes.js";
+import { visible } from "./wrong.js";
 
-const select = (options, chosen) => h("select", {}, ...options.map(([value, label]) => h("option", { value, selected: value === chosen }, label)));
-const bucket = (op, limit, who, more = "") => ({ path: `/v1/${op}/${encodeURIComponent(limit)}?${who.query}${more}` });
+/** @typedef {import("./confirm.js").Change} Change */
+/** @typedef {import("./usage.js").Row} Row */
+/** @typedef {import("./account.js").Account} Account */
 
-// A PUT changes only the fields that it names, so a block keeps the plan, and a plan keeps the block.
-const account = (who, body) => ({ method: "PUT", path: "/-/plans/" + encodeURIComponent(who.path), body });
-
-// rejected says which actions the node rejects for the usage u of a limit. config is the body of GET /v1/limits.
-export function rejected(config, u) {
-  if (u.window !== "lifetime") return {};
-  const inPlans = (config.plans ?? []).flatMap((p) => p.limits ?? []).filter((l) => l.limit === u.limit);
-  return { topUp: [u, u.terms, ...inPlans].some((l) => l.capacity > 0 && !l.unlimited), reset: u.topped_up > 0 && (u.capacity === 0 || u.unlimited || u.used > u.capacity) };
+// button offers a change to operators.
+/** @type {(name: string, label: string, describe: () => Change) => {root: HTMLElement, offer(isPossible: unknown): void}} */
+export function button(name, label, describe) {
+  const root = h("button", { type: "button", "data-action": name, click: () => confirm(describe()) }, label);
+  return { root, offer: (isPossible) => void (root.hidden = !isPossible || session.role !== "operator") };
 }
 
-export const unlock = (who, { limit }) => ({
-  title: `Unlock ${who.name}`, verb: "Unlock",
-  consequence: `This ends the lockout of ${limit} and keeps the usage. If no tokens are left, requests are still denied; use Reset to clear both.`,
-  request: () => bucket("reset", limit, who, "&only=lockout"),
-  receipt: () => `Unlocked ${limit} for ${who.name}.`,
-});
+const select = (name, options, chosen) => h("select", { name }, ...options.map(([value, label]) => h("option", { value, selected: value === chosen }, label)));
 
-export const reset = (who, { limit, window, used, capacity, topped_up, terms }) => ({
-  title: `Reset ${limit} for ${who.name}`, verb: "Reset",
-  consequence: `This sets the usage to 0 and ends any ${terms.count_when ? "ban" : "lockout"}. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`
-    + (topped_up && used > capacity ? ` Warning: the customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.` : ""),
-  request: () => bucket("reset", limit, who),
-  receipt: ({ limits: [b], nothing_found }) => nothing_found ? `${who.name} had nothing to reset in ${limit}.`
-    : `Reset ${limit} for ${who.name}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
-});
+/** @type {(name: string, more?: object) => HTMLInputElement} */
+const input = (name, more) => h("input", { name, autocomplete: "off", ...more });
 
-export function topUp(who, { limit, counts, window, resets_at, debt }) {
-  const tokens = h("input", { name: "tokens", type: "number", min: 1, max: 1e12, step: 1, required: true });
+/** @type {() => HTMLInputElement} */
+const amount = () => input("tokens", { type: "number", min: 1, step: 1, required: true });
+
+// expiry returns the fields for the end of a block or an override, and their value as the node takes it.
+/** @type {(never: string) => {fields: [string, HTMLElement][], value(): {for?: string, until?: string}}} */
+function expiry(never) {
+  const period = select("period", [["", never], ["1h", "1 hour"], ["24h", "24 hours"], ["7d", "7 days"], ["30d", "30 days"], ["until", "Until a time"]], "");
+  const end = input("until", { type: "datetime-local", required: true, disabled: true });
+  period.onchange = () => (end.disabled = period.value !== "until");
   return {
-    title: `Top up ${limit} for ${who.name}`, verb: "Top up",
-    consequence: (window === "lifetime" ? "The top-up never expires." : `The top-up expires with the current window, on ${date(resets_at)}.`)
-      + (debt > 0 ? ` Warning: it first pays this quota’s debt of ${number(debt)}, and only the rest can be spent.` : ""),
-    fields: [[`Amount to add (${counts ?? "requests"})`, tokens]],
-    request: (id) => ({ ...bucket("topup", limit, who, "&tokens=" + tokens.valueAsNumber), headers: { "Idempotency-Key": id } }),
-    receipt: (r) => `Topped up ${limit} for ${who.name} by ${number(r.tokens)}.${r.id ? ` The top-up’s ID is ${r.id}.` : ""}`
+    fields: [["Duration", period], ["End, in your time zone", end]],
+    value: () => (period.value === "until" ? { until: new Date(end.value).toISOString() } : { for: period.value || undefined }),
+  };
+}
+
+// A PUT changes only the fields that it names, so a block keeps the plan, and a plan keeps the block.
+const put = ({ path }, body) => ({ method: "PUT", path: "/-/plans/" + path, body });
+
+/** @type {(u: Row) => Change} */
+export const unlock = ({ who, limit, writes }) => ({
+  title: `Unlock ${limit} for ${who}`, verb: "Unlock",
+  consequence: "This ends the lockout and keeps the usage. If no tokens are left, requests are still denied; use Reset to clear both.",
+  request: () => ({ path: withQuery(writes.unlock, { only: "lockout" }) }),
+  receipt: (r) => (r.nothing_found ? `${who} was not locked out of ${limit}.` : `Unlocked ${limit} for ${who}.`),
+});
+
+/** @type {(u: Row) => Change} */
+export const reset = ({ who, limit, writes, window, used, capacity, topped_up, terms }) => ({
+  title: `Reset ${limit} for ${who}`, verb: "Reset",
+  consequence: `This clears the usage and ends any ${terms.count_when ? "ban" : "lockout"}. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`,
+  warning: topped_up > 0 && used > capacity && `The customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.`,
+  request: () => ({ path: writes.reset, keyIn: "query" }),
+  receipt: ({ limits: [b], nothing_found }) => nothing_found ? `${who} had nothing to reset in ${limit}.`
+    : `Reset ${limit} for ${who}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
+});
+
+/** @type {(u: Row) => Change} */
+export function topUp({ who, limit, writes, counts, window, resets_at, debt }) {
+  const tokens = amount(), id = input("id", { pattern: "[!#-~]+", title: "ASCII without spaces or quotes" });
+  return {
+    title: `Top up ${limit} for ${who}`, verb: "Top up", summary: () => `Top up ${limit} for ${who} by ${number(tokens.valueAsNumber)}`,
+    consequence: window === "lifetime" ? "The top-up never expires." : `The top-up expires with the current window, on ${date(resets_at)}.`,
+    warning: debt > 0 && `It first pays this quota’s debt of ${number(debt)}, and only the rest can be spent.`,
+    fields: [[`Amount to add (${counts ?? "requests"})`, tokens], ["ID, such as an invoice number (optional)", id]],
+    request: () => ({ path: withQuery(writes.topup, { tokens: tokens.valueAsNumber }), keyIn: "header", key: id.value }),
+    receipt: (r) => `Topped up ${limit} for ${who} by ${number(r.tokens)}. The top-up’s ID is ${r.id}.${r.revoked ? " Warning: it has been revoked, and stays so." : ""}`
       + (r.debt_paid > 0 ? ` Warning: ${number(r.debt_paid)} of it paid a debt, and cannot be spent.` : ""),
   };
 }
 
-export function block(who) {
-  const note = h("input", { name: "note", required: true, pattern: ".*\\S.*", autocomplete: "off" }); // an empty note would unblock
-  const period = select([["", "Until unblocked"], ["1h", "1 hour"], ["24h", "24 hours"], ["7d", "7 days"], ["30d", "30 days"]], "");
-  return {
-    title: `Block ${who.name}`, verb: "Block",
-    consequence: "All nodes will deny this customer’s requests. The plan and the usage are kept.",
-    fields: [["Reason (the customer may see it)", note], ["Duration", period]],
-    request: () => account(who, { blocked: note.value.trim(), blocked_for: period.value || undefined }),
-    receipt: (r) => r.kept_block ? `${who.name} already has a longer block, which stays.` : `Blocked ${who.name}.`,
-  };
-}
-
-export const unblock = (who, network) => ({
-  title: `Unblock ${who.name}`, verb: "Unblock",
-  consequence: network ? "This lifts the block for every address in the network, not only for this customer." : "This lifts the block. The plan and the usage are kept.",
-  request: () => account(who, { blocked: "" }),
-  receipt: () => `Unblocked ${who.name}.`,
+/** @type {(u: Row, topUp: {id: string, tokens: number}) => Change} */
+export const revoke = ({ who, limit, writes }, { id, tokens }) => ({
+  title: `Revoke the top-up of ${number(tokens)} in ${limit} for ${who}`, verb: "Revoke",
+  consequence: `This removes the top-up ${visible(id)} for good. Tokens that were spent from it still count as usage.`,
+  request: () => ({ method: "DELETE", path: withQuery(writes.revoke, { id }) }),
+  receipt: (r) => `Revoked the top-up of ${number(r.tokens)} in ${limit} for ${who}.`,
 });
 
-export function assignPlan(who, plans, current) {
-  const plan = select([["", "No plan (defaults)"], ...plans.map((p) => [p.name, p.name])], current);
+/** @type {(u: Row) => Change} */
+export function credit({ who, limit, writes, counts }) {
+  const tokens = amount();
   return {
-    title: `Change the plan of ${who.name}`, verb: "Assign plan",
-    consequence: "The plan applies at once. The usage, any overrides and any block are kept.",
-    fields: [["Plan", plan]],
-    request: () => account(who, { plan: plan.value }),
-    receipt: (r) => `${who.name} now has ${r.plan ? "the plan " + r.plan : "no plan"}.`,
+    title: `Credit ${limit} for ${who}`, verb: "Credit", summary: () => `Credit ${number(tokens.valueAsNumber)} of ${limit} to ${who}`,
+    consequence: "This forgives usage, but never more than was used. It does not raise the capacity.",
+    fields: [[`Usage to forgive (${counts ?? "requests"})`, tokens]],
+    request: () => ({ path: withQuery(writes.credit, { tokens: tokens.valueAsNumber }), keyIn: "query" }),
+    receipt: (r) => `Credited ${number(r.tokens)} of ${limit} to ${who}.`,
   };
 }
+
+/** @type {(u: Row) => Change} */
+export function charge({ who, limit, writes, counts, then }) {
+  const tokens = amount();
+  return {
+    title: `Charge ${limit} for ${who}`, verb: "Charge", summary: () => `Charge ${number(tokens.valueAsNumber)} of ${limit} to ${who}`,
+    consequence: `This records usage that has already happened. What ${limit} cannot pay ${then ? "goes to " + then : "becomes debt"}.`,
+    fields: [[`Usage to add (${counts ?? "requests"})`, tokens]],
+    request: () => ({ path: withQuery(writes.charge, { cost: tokens.valueAsNumber }), keyIn: "query" }),
+    receipt: (r) => `Charged ${number(r.cost)} of ${limit} to ${who}.${r.applied === false ? " It counts once this node reaches a leader." : ""}`,
+  };
+}
+
+/** @type {(a: Account) => Change} */
+export function block(a) {
+  const note = input("note", { required: true, pattern: ".*\\S.*", value: a.blocked ?? "" }), end = expiry("Until unblocked"); // an empty note would unblock
+  return {
+    title: `Block ${a.who}`, verb: "Block",
+    consequence: `This denies all requests from ${a.is_network ? "every address in the network" : "the customer"}. The plan and the usage are kept.`,
+    warning: a.blocked && "It replaces the current block, even if that lasts longer.",
+    fields: [["Reason (denials do not show it)", note], ...end.fields],
+    request: () => put(a, { blocked: note.value.trim(), blocked_for: end.value().for, blocked_until: end.value().until, replace: a.blocked && "true" }),
+    receipt: (r) => r.kept_block ? `${a.who} already has a longer block, which stays.` : `Blocked ${a.who}${r.blocked_until ? " until " + date(r.blocked_until) : ""}.`,
+  };
+}
+
+/** @type {(a: Pick<Account, "who" | "path" | "is_network">) => Change} */
+export const unblock = (a) => ({
+  title: `Unblock ${a.who}`, verb: "Unblock",
+  consequence: a.is_network ? "This lifts the block for every address in the network." : "This lifts the block. The plan and the usage are kept.",
+  request: () => put(a, { blocked: "" }),
+  receipt: (r) => `Unblocked ${a.who}.${r.blocked_by ? ` Warning: it is still in the blocked network ${r.blocked_by}.` : ""}`,
+});
+
+/** @type {(a: Account) => Change} */
+export function assignPlan(a) {
+  const plan = select("plan", [["", "No plan (defaults)"], ...a.plans.map((name) => [name, name])], a.plan);
+  return {
+    title: `Change the plan of ${a.who}`, verb: "Assign plan", summary: () => `Give ${a.who} ${plan.value ? "the plan " + plan.value : "no plan"}`,
+    consequence: "The plan applies at once. The usage, any overrides and any block are kept.",
+    fields: [["Plan", plan]],
+    request: () => put(a, { plan: plan.value }),
+    receipt: (r) => `Gave ${a.who} ${r.plan ? "the plan " + r.plan : "no plan"}.`,
+  };
+}
+
+/** @type {(a: Account) => Change} */
+export function override(a) {
+  const limit = select("limit", a.limits.map((l) => [l.name, l.name])), end = expiry("Until removed");
+  const capacity = input("capacity", { placeholder: "a number, or unlimited" }), rate = input("rate", { placeholder: "such as 100/s" });
+  limit.onchange = () => (rate.disabled = !a.limits[limit.selectedIndex].refill_rate);
+  limit.onchange();
+  const given = (field) => (!field.disabled && field.value.trim()) || undefined;
+  return {
+    title: `Override a limit for ${a.who}`, verb: "Override", forcible: true, summary: () => `Override ${limit.value} for ${a.who}`,
+    consequence: "What you leave empty comes from the plan. An earlier override of the limit is replaced, and does not return when this one ends.",
+    fields: [["Limit", limit], ["Capacity", capacity], ["Refill rate", rate], ...end.fields],
+    request: (isForced) => put(a, { overrides: { [limit.value]: { capacity: given(capacity), refill_rate: given(rate), ...end.value() } }, replace: String(isForced) }),
+    receipt(r) {
+      const until = r.overrides?.find((o) => o.limit === limit.value)?.until;
+      return `Overrode ${limit.value} for ${a.who}${until ? " until " + date(until) : ""}.`;
+    },
+  };
+}
+
+/** @type {(a: Account, limit: string) => Change} */
+export const removeOverride = (a, limit) => ({
+  title: `Remove the override of ${limit} for ${a.who}`, verb: "Remove",
+  consequence: "The plan or the default applies at once. The usage is kept.",
+  request: () => put(a, { overrides: { [limit]: null } }),
+  receipt: () => `Removed the override of ${limit} for ${a.who}.`,
+});
+
+/** @type {(a: Account) => Change} */
+export const clear = ({ who, path }) => ({
+  title: `Clear the account of ${who}`, verb: "Clear",
+  consequence: "This removes the plan, the block and all overrides. The usage and the top-ups are kept.",
+  request: () => ({ method: "DELETE", path: "/-/plans/" + path }),
+  receipt: () => `Cleared the account of ${who}.`,
+});
+
+/** @type {(a: Account) => Change} */
+export const erase = ({ who, path, blocked, is_network }) => ({
+  title: `Erase ${who}`, verb: "Erase",
+  consequence: is_network ? "This deletes the network’s own entry. The usage and the accounts of its addresses are kept."
+    : "This deletes the customer’s plan, block, overrides, top-ups, reservations and usage in all windows. Votes, backups and logs are kept. Stop the customer’s traffic first.",
+  warning: "An erasure cannot be undone." + (blocked ? " The customer will no longer be blocked." : ""),
+  fields: [["To confirm, type “erase”", input("word", { required: true, pattern: "[Ee]rase" })]],
+  request: () => ({ path: "/-/erase/" + path }),
+  receipt: (r) => `Erased ${who}.${r.unblocked ? " This also lifted the block." : ""}`,
+});

@@ -2,59 +2,81 @@
 
 import { ask } from "./api.js";
 import { h, text } from "./dom.js";
+import { isUnconfirmed, report, savedActor, send } from "./writes.js";
+import { sentence } from "./wrong.js";
+
+/**
+ * @typedef {object} Change
+ * @property {string} title
+ * @property {string} consequence
+ * @property {string | false} [warning]
+ * @property {string} [verb] labels the button; default: the title
+ * @property {[string, HTMLElement][]} [fields] labels and controls
+ * @property {(isForced: boolean) => import("./writes.js").Request} request
+ * @property {boolean} [forcible] a 409 can be overridden
+ * @property {(body: any) => string} [receipt] describes the result; only a change to a customer has one
+ * @property {() => void} [done] is called after a change to the node
+ * @property {() => string} [summary] names the change with its amount; default: the title
+ */
 
 const $ = (id) => document.getElementById(id);
-const savedActor = "openclaw-actor";
+const dialog = $("sure"), [cancel, go] = dialog.querySelectorAll("button");
 
-let current; // the ID of the confirmation that the dialog shows
+let current; // the change that the dialog shows
 
-// A header value is a string of bytes. Without this, fetch rejects most names that are not English.
-const utf8 = (s) => String.fromCharCode(...new TextEncoder().encode(s.replace(/\p{Cc}/gu, "")));
+/** @type {(id: string, message?: string | false) => void} */
+function say(id, message) {
+  text($(id), message || "");
+  $(id).hidden = !message;
+}
 
-// confirm describes a change, and makes it once the user agrees. All attempts of one confirmation have the same ID.
-//
-//   title, consequence  what the dialog says
-//   verb                the label of its button; default: the title
-//   fields              [label, control] pairs
-//   audited             asks for the user's name, for the audit log
-//   request(id)         returns {path, method, headers, body}
-//   forcible            a 409 can be overridden with ?force=true
-//   done(body)          is called after the change
-export function confirm({ title, consequence, verb = title, fields = [], audited = false, request, forcible = false, done }) {
-  const dialog = $("sure"), refusal = $("sure-refusal"), actor = $("actor"), [cancel, go] = dialog.querySelectorAll("button");
-  const id = (current = "page-" + [...crypto.getRandomValues(new Uint32Array(4))].map((n) => n.toString(16).padStart(8, "0")).join("")); // randomUUID needs TLS
-  const opened = performance.now();
-  let force = "", busy = false;
+// showSent keeps a change that may have been made from being edited or “canceled”.
+/** @type {(isSent: boolean, verb: string) => void} */
+function showSent(isSent, verb) {
+  $("sure-fields").disabled = isSent;
+  text(cancel, isSent ? "Close" : "Cancel");
+  text(go, verb);
+  $("sure-sent").hidden = !isSent;
+}
+
+// confirm describes a change, and makes it once the user agrees.
+/** @type {(change: Change) => void} */
+export function confirm(change) {
+  const { title, consequence, warning, verb = title, fields = [], receipt, summary = () => title } = change, opened = performance.now();
+  let isForced = false;
+  current = change;
   text($("sure-title"), title + "?");
   text($("sure-text"), consequence);
-  text(go, verb);
+  say("sure-warning", warning);
+  say("sure-refusal");
   $("sure-fields").replaceChildren(...fields.map(([label, control]) => h("label", { class: "field" }, label, control)));
-  actor.value = sessionStorage.getItem(savedActor) ?? "";
-  actor.parentElement.hidden = !audited;
-  refusal.hidden = true;
+  $("actor").value = sessionStorage.getItem(savedActor) ?? "";
+  $("actor").parentElement.hidden = !receipt;
+  showSent(false, verb);
   go.disabled = false;
-  cancel.onclick = () => dialog.close();
   go.onclick = (e) => e.detail < 2 || performance.now() - opened > 500; // the double click that opened the dialog must not confirm it
   dialog.querySelector("form").onsubmit = async (e) => {
     e.preventDefault();
-    if (busy) return;
-    go.disabled = busy = true;
-    const { path, method = "POST", headers = {}, body } = request(id), name = actor.value.trim();
-    if (audited) sessionStorage.setItem(savedActor, name);
-    if (audited && name) headers["X-Actor"] = utf8(name);
-    const reply = await ask(path + force, { method, headers, body })
-      .catch(() => ({ body: { detail: "The node did not respond, so the change may or may not have been made. It is safe to try again from this dialog." } }));
-    if (reply.ok) done(reply.body);
-    if (id !== current) return;
-    if (reply.ok) return dialog.close();
-    go.disabled = busy = false;
-    text(refusal, reply.body.detail);
-    refusal.hidden = false;
-    if (reply.status === 409 && forcible) {
-      force = "?force=true";
-      text(go, verb + " anyway");
-    }
+    if (go.disabled) return;
+    go.disabled = true;
+    showSent(true, go.textContent);
+    say("sure-refusal");
+    if (receipt) sessionStorage.setItem(savedActor, $("actor").value.trim());
+    const request = change.request(isForced), name = summary();
+    const reply = await (receipt ? send(request, name) : ask(request.path, { method: "POST" }));
+    const isOpen = dialog.open && current === change, isUnknown = receipt ? isUnconfirmed(request) : reply.isForeign;
+    if (reply.ok) change.done?.();
+    if (reply.ok && isOpen) dialog.close();
+    if (reply.ok ? receipt : !isOpen && !isUnknown) report(reply, name, receipt);
+    if (reply.ok || !isOpen) return;
+    isForced ||= Boolean(change.forcible) && reply.status === 409 && !isUnknown;
+    go.disabled = false;
+    showSent(isUnknown, isUnknown ? "Try again" : verb + (isForced ? " anyway" : ""));
+    say("sure-refusal", sentence(reply.body.detail) + (reply.isForeign ? " The change may or may not have been made. It is safe to try again." : ""));
   };
   dialog.showModal();
   (fields[0]?.[1] ?? cancel).focus();
 }
+
+cancel.onclick = () => dialog.close();
+addEventListener("hashchange", () => dialog.close()); // its customer is no longer shown

@@ -3,7 +3,8 @@
 import { ask } from "./api.js";
 import { attribute, h, number, text } from "./dom.js";
 import { quantity, timeOfDay } from "./format.js";
-import { each, keyLink } from "./views.js";
+import { keyLink } from "./keys.js";
+import { each } from "./list.js";
 import { ago, names, visible } from "./wrong.js";
 
 export const maxRows = 200;
@@ -14,8 +15,8 @@ export const setClock = (nodeMS) => (skew = nodeMS - Date.now());
 
 // readDenials returns GET /v1/denials with the age of each row, or null if the request fails.
 export async function readDenials(filter = {}) {
-  const reply = await ask("/v1/denials?" + new URLSearchParams({ ...filter, n: maxRows })).catch(() => null);
-  if (!reply?.ok) return null;
+  const reply = await ask("/v1/denials?" + new URLSearchParams({ ...filter, n: maxRows }));
+  if (!reply.ok) return null;
   for (const row of reply.body.denials) {
     row.age = Date.now() + skew - Date.parse(row.last_at);
     row.recent = row.age < recentMS;

@@ -12,7 +12,7 @@ export function few(x) {
  * unitFor returns the singular of a common unit if the amount is 1. Other units are names from the config, and stay as they are.
  * @type {(amount: number, unit: string) => string}
  */
-export const unitFor = (amount, unit) => (amount === 1 ? unit.replace(/\b(token|request|call|credit|byte|cent|second|message|segment|denial)s$/, "$1") : unit);
+export const unitFor = (amount, unit) => (amount === 1 ? unit.replace(/\b(token|request|call|credit|byte|cent|second|message|segment|denial|node)s$/, "$1") : unit);
 
 /** @type {(amount: number, unit?: string) => string} */
 export const quantity = (amount, unit = "") => `${number(amount)} ${unitFor(Math.round(amount), unit)}`.trim();
@@ -49,3 +49,9 @@ export const lockedWord = (limit) => (limit.count_when ? "banned" : "locked");
 // conditions says to which requests a limit applies, or "" if it applies to all.
 export const conditions = ({ when, unless }) =>
   [when?.length && `Applies only to: ${when.join(", or ")}.`, unless?.length && `Does not apply to: ${unless.join(", or ")}.`].filter(Boolean).join(" ");
+
+/** @type {(a: string, b: string) => boolean} */
+export const same = (a, b) => a.toLowerCase() === b.toLowerCase(); // key names ignore case
+
+/** @type {(limit: {keys?: string[]} | undefined, name: string) => boolean} */
+export const hasKey = (limit, name) => Boolean(limit?.keys?.some((key) => same(key, name)));

@@ -1,14 +1,19 @@
 // The page of a node. It asks its node once a second while somebody looks. The node keeps nothing for it: all history is here.
 
-import { ask, roleOf, session, setToken } from "./api.js";
+import { ask, rejectsToken, roleOf, session, setToken } from "./api.js";
 import { refreshBans } from "./bans.js";
 import { confirm } from "./confirm.js";
-import * as customer from "./customer.js";
 import { coverage, denialTable, gaps, noDenials, readDenials, setClock, urgency } from "./denials.js";
 import { attribute, h, number, prose, text } from "./dom.js";
+import { keys } from "./keys.js";
+import { limits, span } from "./limits.js";
+import { each } from "./list.js";
+import * as customer from "./lookup.js";
+import { members } from "./members.js";
 import "./pointer.js";
-import { wrong } from "./wrong.js";
-import { each, keys, limits, members, span, stores } from "./views.js";
+import { stores } from "./stores.js";
+import { showUnconfirmed, withQuery } from "./writes.js";
+import { sentence, wrong } from "./wrong.js";
 
 const $ = (id) => document.getElementById(id);
 
@@ -28,10 +33,12 @@ let opened = Date.now(); // or since when there is a token
 
 async function look() {
   const { token } = session;
-  const answers = await read(token).catch(() => null);
-  s.answers = answers !== null;
-  if (answers) {
-    const [ready, ...more] = answers;
+  const [ready, ...more] = await read(token);
+  const failure = ready.isForeign ? ready : more.find((r) => r && !r.ok && !rejectsToken(r));
+  s.answers = !failure;
+  s.error = failure?.status ? sentence(failure.body.detail) : "";
+  s.isGatewayError = Boolean(s.error && failure.isForeign);
+  if (!failure) {
     Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "", strict: ready.body.strict_unavailable, finding: ready.body.finding });
     if (token === session.token) learn(...more);
   }
@@ -42,7 +49,8 @@ async function look() {
 // read makes the calls that are due and that the token permits.
 async function read(token) {
   if (token && !session.role) {
-    const { role, why } = await roleOf(token);
+    const { role, why, failure } = await roleOf(token);
+    if (failure) return [failure, failure];
     if (token === session.token && role) session.role = role;
     else if (token === session.token) leave(why);
   }
@@ -61,12 +69,13 @@ function learn(terms, stats, cluster) {
   if (!stats) return;
   Object.assign(s, { stats: stats.body, cluster: cluster.body });
   setClock(s.cluster.time_ms);
+  session.members = s.cluster.members.length;
   join(Boolean(terms));
   if (Date.now() >= again.denials) learnDenials();
-  refreshBans(s.terms);
+  refreshBans(s.limits);
   if (Date.now() < again.top) return;
   again.top = Infinity;
-  ask("/v1/top?n=10").then(({ ok, body }) => ok && (s.top = body), () => {}).finally(() => (again.top = Date.now() + 4000)); // it takes a second
+  ask("/v1/top?n=10").then(({ ok, body }) => ok && (s.top = body)).finally(() => (again.top = Date.now() + 4000)); // it takes a second
 }
 
 /**
@@ -75,9 +84,9 @@ function learn(terms, stats, cluster) {
  */
 async function learnStatus() {
   isAskingStatus = true;
-  const reply = await ask("/v1/status").catch(() => null);
+  const reply = await ask("/v1/status");
   isAskingStatus = false;
-  s.status = session.role && reply?.ok ? reply.body : undefined;
+  s.status = session.role && reply.ok ? reply.body : undefined;
   show();
 }
 
@@ -119,7 +128,7 @@ function show() {
   for (const id of since.keys()) if (!found.some((f) => f.id === id)) since.delete(id);
   for (const f of found) if (!since.has(f.id) || (f.lost && since.get(f.id).early)) since.set(f.id, { at: now - (f.lost ?? 0), early: !f.lost && now - opened < 3000 });
   const lines = found.filter((f) => now - since.get(f.id).at >= (f.after ?? 0)).sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
-  const [sign, word, tone] = !s.answers ? ["✕", "not responding", "bad"] : !s.ready ? ["✕", "not ready", "bad"]
+  const [sign, word, tone] = !s.answers ? ["✕", s.isGatewayError ? "gateway error" : s.error ? "error" : "not responding", "bad"] : !s.ready ? ["✕", "not ready", "bad"]
     : lines.some((f) => f.tone) ? ["!", "ready, with warnings", "note"] : ["✓", "ready", "good"];
   text($("status"), `${sign} ${word}`);
   $("status").className = "status " + tone;
@@ -132,8 +141,10 @@ function show() {
   text($("verdict"), s.status ? `Cluster ${s.status.summary}.` : "");
   each($("wrong"), lines, (f) => f.id, finding);
   $("enter").hidden = Boolean(session.token);
-  $("lookup").hidden = $("session").hidden = !session.role;
-  text($("role"), session.role === "operator" ? "Operator" : "Read-only");
+  $("lookup").hidden = !session.role;
+  $("session").hidden = !session.token;
+  text($("role"), { operator: "Operator", reader: "Read-only" }[session.role] ?? "");
+  showUnconfirmed();
   for (const column of document.querySelectorAll(".column")) {
     column.hidden = !s.cluster;
     column.classList.toggle("stale", !s.answers);
@@ -219,7 +230,7 @@ function forget(node) {
   sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate, and it later exits and loses the data that only it has.`, "/-/forget/" + encodeURIComponent(node), true);
 }
 
-const sure = (title, consequence, path, forcible) => confirm({ title, consequence, forcible, request: () => ({ path }), done: look });
+const sure = (title, consequence, path, forcible) => confirm({ title, consequence, forcible, request: (force) => ({ path: force ? withQuery(path, { force }) : path }), done: look });
 
 $("enter").onsubmit = (e) => {
   e.preventDefault();

@@ -1,4 +1,4 @@
-// The first lines of the customer page: what GET /v1/usage predicts, and what the denial log has recorded.
+// The first lines of the customer page: what the node predicts, and what the denial log has recorded.
 
 import { isComplete, noDenials } from "./denials.js";
 import { number } from "./dom.js";
@@ -25,28 +25,31 @@ export function unseen(customers, rows, denials, hasKey) {
 
 // headline returns a tone, a short answer, and the sentences that explain it. It is green only if the whole denial log was read, and has nothing
 // recent. log is null if it is unknown.
-export function headline({ customers, why, limits, shared = [] }, log, short, strangers) {
+export function headline({ accounts: customers, why, limits, shared = [] }, log, short, strangers) {
   const who = customers.map((c) => visible(c.customer)).join(", ");
   const latest = log?.denials.filter((d) => !d.shadow).sort((a, b) => a.age - b.age)[0];
-  const last = latest ? `The last request was denied ${ago(latest.age)} ago, by ${latest.limit}.` : "";
+  const byBlock = latest?.reason === "blocked"; // the log has no allowed requests, so it cannot say how the last request fared
+  const last = latest ? `The latest denial was ${ago(latest.age)} ago, ${byBlock ? "because of a block" : "by " + latest.limit}.` : "";
   const costs = short.map((s) => `The last denied request cost ${number(s.cost)}, but ${s.limit} ` +
     (s.never ? "can never hold that much, so waiting does not help." : `has only ${number(s.left)} left.`));
   const spelling = strangers.length > 0 ? "Either the name is misspelled, or the customer is new or has been idle for a while." : "";
   const unknown = `${names(strangers)} ${strangers.length > 1 ? "have" : "has"} no usage on record.`;
   const denying = [...limits, ...shared].filter((u, _, all) => !u.next.allowed && !all.some((other) => other.then === u.limit));
   const partial = denying.filter((u) => u.applies === "sometimes").map((u) => u.limit);
+  const network = customers.some((c) => c.is_network) && "Usage is counted for each client in a network. To see it, look up an address.";
+  if (denying.some((u) => u.blocked) || customers.some((c) => c.blocked || c.blocked_by)) return ["bad", `Requests from ${who} are blocked.`, visible(why ?? ""), network];
+  if (network && limits.length === 0) return ["", `${who} is not blocked as a whole.`, network, last];
   if (why) {
-    const isBlocked = denying.some((u) => u.blocked) || customers.some((c) => c.blocked || c.blocked_by);
-    const answer = isBlocked ? `Requests from ${who} are blocked.` : `A limit will deny ${denying.some((u) => !u.applies) ? "" : "some "}requests from ${who}.`;
+    const answer = `A limit will deny ${denying.some((u) => !u.applies) ? "" : "some "}requests from ${who}.`;
     return [spelling ? "note" : "bad", answer, visible(why), ...costs, log && !latest ? noDenials(log) : "", spelling && unknown, spelling];
   }
   const caveat = partial.length > 0 ? `Only requests that match the conditions of ${names(partial)} are denied.` : "";
   if (costs.length > 0) return ["bad", `A limit will deny large requests from ${who}.`, ...costs];
-  if (partial.includes(latest?.limit)) return ["bad", `A limit will deny some requests from ${who}.`, caveat, last];
+  if (partial.includes(latest?.limit) && !byBlock) return ["bad", `A limit will deny some requests from ${who}.`, caveat, last];
   if (spelling) return ["note", unknown, spelling, caveat];
-  if (latest?.recent) return ["note", `${who} was denied a moment ago.`, last, caveat || (limits.length > 0 ? "The limits below allow the next one." : "")];
+  if (latest?.recent) return ["note", `${who} was denied a moment ago.`, last, caveat || (limits.length > 0 ? "The limits below allow the next request." : "")];
   if (limits.length === 0) return ["note", `More keys are needed to check ${who}.`, "No limit uses only the keys that you entered."];
   const answer = `${who} can make requests.`;
   if (!isComplete(log)) return ["", answer, "The limits below allow a request that costs 1. A more expensive one may be denied.", caveat];
-  return ["good", answer, caveat || "The limits below allow the next one.", last || noDenials(log)];
+  return ["good", answer, caveat || "The limits below allow the next request.", last || noDenials(log)];
 }

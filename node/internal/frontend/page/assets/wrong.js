@@ -10,7 +10,8 @@ export function names(list, most = 6) {
 }
 
 // visible is a key without what nobody sees. Clients choose keys, and could turn the line around that names one.
-export const visible = (key) => key.replace(/[\p{Cc}\p{Cf}]/gu, "�");
+// A joiner stays where it is part of the spelling: in a script that has them, and in an emoji.
+export const visible = (key) => key.replace(/(?<=[\p{sc=Arab}\p{sc=Syrc}\p{M}\p{ExtPict}\p{EMod}])([\u200c\u200d])|[\p{Cc}\p{Cf}]/gu, (_, joiner) => joiner ?? "�");
 
 // quoted is a key within a sentence: clients could write sentences, too.
 const quoted = (key) => `“${visible(key.length > 40 ? key.slice(0, 40) + "…" : key)}”`;
@@ -25,7 +26,7 @@ export function ago(ms) {
 const capitalized = (text) => text.replace(/^[a-z](?![a-z]*[-.\d_])/, (first) => first.toUpperCase());
 
 // sentence adds no period to a command that is there to be copied.
-const sentence = (text = "") => capitalized(text) + (/^$|\.$|run: /.test(text) ? "" : ".");
+export const sentence = (text = "") => capitalized(text) + (/^$|\.$|run: /.test(text) ? "" : ".");
 
 const tones = { critical: "bad", warning: "note", info: "note" };
 
@@ -37,6 +38,10 @@ export function wrong(s) {
   const say = (id, tone, text, todo, alert, more) => list.push({ id, tone, text, todo, alert, ...more });
   const sayFinding = (f) => say(f.id + (f.reported_by?.[0] ?? ""), tones[f.severity], sentence(f.problem), sentence(f.action), f.alert,
     { lost: f.age_ms, from: f.reported_by && names(f.reported_by, 20) });
+  if (s.error) {
+    say("error", "bad", s.error, "The page keeps trying. What it shows may be out of date.", "", { quotesKeys: true });
+    return list;
+  }
   if (!s.answers) {
     say("silent", "bad", "This node is not responding.", "Check that it is running and that you can reach its host. Every other node serves this page too.", "OpenClawNodeDown");
     return list;
@@ -70,10 +75,10 @@ function refill(s, say) {
       missing ? "" : "OpenClawTokenBucketRefillLow", { after: 6000 });
 }
 
-// denials is one notice for all limits that the denial log has lately. A shadow limit has only blocked customers there, which are not its doing.
+// denials is one notice for all limits that the denial log has lately. The denial of a blocked customer is no limit's doing.
 function denials(s, say) {
-  const limitOf = (row) => s.limits.find((l) => l.name === row.limit && !l.inShadow);
-  const rows = (s.denials?.denials ?? []).filter((row) => row.recent && !row.shadow && limitOf(row));
+  const limitOf = (row) => s.limits.find((l) => l.name === row.limit);
+  const rows = (s.denials?.denials ?? []).filter((row) => row.recent && !row.shadow && row.reason !== "blocked" && limitOf(row));
   if (rows.length === 0) return;
   const denying = [...new Set(rows.map(limitOf))], named = (list) => names(list.map((l) => l.name), 4);
   const keys = new Set(rows.filter((row) => row.key && limitOf(row).keys?.length).map((row) => quoted(row.key)));
