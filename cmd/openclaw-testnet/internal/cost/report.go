@@ -99,7 +99,7 @@ func quotedList(names []string) string {
 //go:embed report.html
 var reportText string
 
-var reportPage = template.Must(template.New("report").Funcs(template.FuncMap{"list": quotedList}).Parse(reportText))
+var reportPage = template.Must(template.New("report").Funcs(template.FuncMap{"list": quotedList, "number": english.Sprint}).Parse(reportText))
 
 // Write makes a page in a directory, and returns its path. For edge.yaml, that is edge-faults.html.
 func (r *Report) Write(dir string) (string, error) {

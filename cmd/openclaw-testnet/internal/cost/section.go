@@ -2,13 +2,18 @@ package cost
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"strings"
 	"time"
 
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+
 	"github.com/openclaw/edge/crdt"
 )
+
+// english formats numbers with separators.
+var english = message.NewPrinter(language.English)
 
 // Section is the figures of one limit or group, for one plan.
 type Section struct {
@@ -55,7 +60,7 @@ func (s *Section) Summary() string {
 	r := s.row(partition)
 	switch {
 	case r.cutOff.denied+r.elsewhere.denied > 0:
-		text := fmt.Sprintf("Denials begin %s. The cut-off region loses %s of its requests", r.onset(), percent(r.cutOff.deniedShare()))
+		text := english.Sprintf("Denials begin %s. The cut-off region loses %s of its requests", r.onset(), percent(r.cutOff.deniedShare()))
 		if r.elsewhere.denied > 0 {
 			text += ", and the others " + percent(r.elsewhere.deniedShare())
 		}
@@ -66,7 +71,7 @@ func (s *Section) Summary() string {
 	case r.Denied > 0:
 		return "Denies " + r.DeniedText() + "."
 	case r.exceeds:
-		return fmt.Sprintf("A heavy user gets %.1f times its limit: up to %d %s too many.", r.overuse, r.Excess, s.Unit)
+		return english.Sprintf("A heavy user gets %.1f times its limit: up to %s too many.", r.overuse, amount(r.Excess, s.Unit))
 	}
 	return "No denials, and no notable excess."
 }
@@ -79,7 +84,7 @@ func (t *target) section(reference []outcome, written spelling) *Section {
 	}
 	note := func(applies bool, format string, args ...any) {
 		if applies {
-			s.Notes = append(s.Notes, fmt.Sprintf(format, args...))
+			s.Notes = append(s.Notes, english.Sprintf(format, args...))
 		}
 	}
 	heavy := 0
@@ -89,7 +94,7 @@ func (t *target) section(reference []outcome, written spelling) *Section {
 		}
 	}
 	admitted := len(t.admissions(reference))
-	note(true, "The heavy key asks for %d %s, %d at a time, and one node allows %d.", int64(heavy)*t.cost, s.Unit, t.cost, int64(admitted)*t.cost)
+	note(true, "The heavy key asks for %s, %d at a time, and one node allows %d.", amount(int64(heavy)*t.cost, s.Unit), t.cost, int64(admitted)*t.cost)
 	note(admitted == heavy, "The load does not reach this limit, so a real excess can be higher.")
 	note(t.hold > 0, "A caller holds its slot for %v.", t.hold)
 	note(t.has(func(d crdt.Definition) bool { return d.Shadow }), "Shadow mode denies nothing. The figures are those after you remove shadow.")
@@ -99,14 +104,14 @@ func (t *target) section(reference []outcome, written spelling) *Section {
 
 func (t *target) kind(written spelling) string {
 	d := t.limit
-	kind := fmt.Sprintf("capacity %d, refill_rate %v", d.Capacity.Whole(), written.rate(d, t.plan.name))
+	kind := english.Sprintf("capacity %d, refill_rate %v", d.Capacity.Whole(), written.rate(d, t.plan.name))
 	switch {
 	case d.InFlight:
-		kind = fmt.Sprintf("%d in flight", d.Capacity.Whole())
+		kind = english.Sprintf("%d in flight", d.Capacity.Whole())
 	case d.Sliding > 0:
-		kind = fmt.Sprintf("%d in any %v", d.Capacity.Whole(), written.window(d))
+		kind = english.Sprintf("%d in any %v", d.Capacity.Whole(), written.window(d))
 	case d.Window != crdt.NoWindow:
-		kind = fmt.Sprintf("%d per %v", d.Capacity.Whole(), written.window(d))
+		kind = english.Sprintf("%d per %v", d.Capacity.Whole(), written.window(d))
 	}
 	if d.Then != "" {
 		kind += ", then " + d.Then
@@ -119,27 +124,32 @@ func (t *target) kind(written spelling) string {
 	}
 	switch {
 	case t.group:
-		return fmt.Sprintf("group, under the load of its tightest limit, %s", d.Name)
+		return english.Sprintf("group, under the load of its tightest limit, %s", d.Name)
 	case d.Strict:
 		return kind + ", strict"
 	}
 	return kind + ", on_partition " + d.Policy.String()
 }
 
-// ExcessText describes the excess in a unit.
-func (r *Row) ExcessText(unit string) string {
-	if r.Excess == 1 {
+// amount returns a count with its unit, which is given in the plural.
+func amount(count int64, unit string) string {
+	if count == 1 {
 		unit = strings.TrimSuffix(unit, "s")
 	}
+	return english.Sprintf("%d %s", count, unit)
+}
+
+// ExcessText describes the excess in a unit.
+func (r *Row) ExcessText(unit string) string {
 	switch {
 	case r.Excess == 0:
 		return "none"
 	case r.ExcessFor == 0:
-		return fmt.Sprintf("%d %s, no worse than healthy", r.Excess, unit)
+		return amount(r.Excess, unit) + ", no worse than healthy"
 	case r.Unpaid:
-		return fmt.Sprintf("%d %s, for %d s and still at the end", r.Excess, unit, r.ExcessFor)
+		return english.Sprintf("%s, for %d s and still at the end", amount(r.Excess, unit), r.ExcessFor)
 	}
-	return fmt.Sprintf("%d %s, for %d s", r.Excess, unit, r.ExcessFor)
+	return english.Sprintf("%s, for %d s", amount(r.Excess, unit), r.ExcessFor)
 }
 
 // DeniedText describes the denials of lawful requests.
@@ -147,7 +157,7 @@ func (r *Row) DeniedText() string {
 	if r.Denied == 0 {
 		return "none"
 	}
-	return fmt.Sprintf("%d of %d requests, for %d s, beginning %s", r.Denied, r.Lawful, r.DeniedFor, r.onset())
+	return english.Sprintf("%d of %s, for %d s, beginning %s", r.Denied, amount(int64(r.Lawful), "requests"), r.DeniedFor, r.onset())
 }
 
 // onset says when the denials begin.
@@ -166,11 +176,11 @@ func elapsed(d time.Duration) string {
 	s := int(d.Seconds())
 	switch {
 	case s < 120:
-		return fmt.Sprintf("%d s", s)
+		return english.Sprintf("%d s", s)
 	case s%60 == 0:
-		return fmt.Sprintf("%d min", s/60)
+		return english.Sprintf("%d min", s/60)
 	}
-	return fmt.Sprintf("%d min %d s", s/60, s%60)
+	return english.Sprintf("%d min %d s", s/60, s%60)
 }
 
 // percent formats a share. 0% means none, and 100% means all.
@@ -181,5 +191,5 @@ func percent(share float64) string {
 	if share < 1 {
 		share = min(share, 0.99)
 	}
-	return fmt.Sprintf("%.0f%%", math.Round(100*share))
+	return english.Sprintf("%.0f%%", math.Round(100*share))
 }

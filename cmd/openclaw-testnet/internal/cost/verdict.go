@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -22,7 +23,7 @@ type Verdict struct {
 // finding is a limit, represented by the plan that suffers most.
 type finding struct {
 	*Section
-	Plans string // when its other customers are denied
+	Plans string // when its other customers are denied, and the largest excess of any plan
 }
 
 // ranked returns the sections by what the partition costs them. Denials come before an excess, and
@@ -49,6 +50,7 @@ func (r *Report) ranked() []*Section {
 }
 
 // ByLimit returns the sections of each limit or group. The limits and their plans are both ranked.
+// If a limit denies nobody, the plan with the most tokens of excess comes first.
 func (r *Report) ByLimit() (limits [][]*Section) {
 	for _, s := range r.ranked() {
 		i := slices.IndexFunc(limits, func(plans []*Section) bool { return plans[0].target.name == s.target.name })
@@ -58,7 +60,17 @@ func (r *Report) ByLimit() (limits [][]*Section) {
 			limits[i] = append(limits[i], s)
 		}
 	}
+	for _, plans := range limits {
+		if plans[0].row(partition).Denied == 0 {
+			slices.SortStableFunc(plans, byExcess)
+		}
+	}
 	return limits
+}
+
+// byExcess orders sections by their excess in the partition, the largest first.
+func byExcess(a, b *Section) int {
+	return cmp.Compare(b.row(partition).Excess, a.row(partition).Excess)
 }
 
 // limitsWhere returns the names of the limits that match in at least one plan.
@@ -94,7 +106,7 @@ func (r *Report) Verdict() Verdict {
 		s := plans[0]
 		if len(named) < maxWorst && !s.target.group && s.row(partition).suffers() {
 			named = append(named, s.target.name)
-			v.Worst = append(v.Worst, finding{s, otherPlans(plans[1:])})
+			v.Worst = append(v.Worst, finding{s, strings.TrimSpace(otherPlans(plans[1:]) + " " + largestExcess(plans))})
 		}
 	}
 	note := func(format string, matches func(*Section) bool) {
@@ -140,19 +152,35 @@ func (r *Report) needingAMajority() (names []string) {
 func otherPlans(sections []*Section) string {
 	var plans []string
 	for _, s := range sections {
-		row := s.row(partition)
-		switch {
-		case row.Denied == 0:
-		case s.target.plan.name == "":
-			plans = append(plans, row.onset()+" (no plan)")
-		default:
-			plans = append(plans, row.onset()+" (plan "+s.target.plan.name+")")
+		if row := s.row(partition); row.Denied > 0 {
+			plans = append(plans, row.onset()+" "+s.planNote())
 		}
 	}
 	if len(plans) == 0 {
 		return ""
 	}
 	return "Other customers are denied " + list(plans) + "."
+}
+
+// largestExcess names the largest excess among the plans of a limit, if the summary of the first
+// plan is about denials instead.
+func largestExcess(plans []*Section) string {
+	s := slices.MinFunc(plans, byExcess)
+	if plans[0].row(partition).Denied == 0 || !s.row(partition).exceeds {
+		return ""
+	}
+	text := "A heavy user gets up to " + amount(s.row(partition).Excess, s.Unit) + " too many"
+	if len(plans) > 1 {
+		text += " " + s.planNote()
+	}
+	return text + "."
+}
+
+func (s *Section) planNote() string {
+	if s.target.plan.name == "" {
+		return "(no plan)"
+	}
+	return "(plan " + s.target.plan.name + ")"
 }
 
 // otherFaults names the longest denials in the faults during which callers move to another region.
@@ -164,7 +192,7 @@ func (r *Report) otherFaults() string {
 		for _, fault := range []string{lostRegion, crash, rollingRestart} {
 			if row := s.row(fault); row.DeniedFor > longest {
 				longest = row.DeniedFor
-				text = fmt.Sprintf("%sdenies customers for up to %d s (%s: %s).", subject, longest, fault, s.Name)
+				text = english.Sprintf("%sdenies customers for up to %d s (%s: %s).", subject, longest, fault, s.Name)
 			}
 		}
 	}
