@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/testnet/tier"
 )
 
-// A partition pages once and turns on the failover of its region, also of a node that has
+// A partition pages once and turns on the backup buckets of its region, also of a node that has
 // restarted. The repair ends both.
 func TestAPersonRehearsesAPartition(t *testing.T) {
 	b := chromium.Open(t)
@@ -34,7 +34,7 @@ func TestAPersonRehearsesAPartition(t *testing.T) {
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
 	b.Until("an alert is pending", chromium.Says("#alerts", "pending · critical"))
 	b.Until("it fires", chromium.Says("#alerts", "firing · critical · eu"))
-	b.Until("eu fails over", chromium.Says("#failover", "On for eu-1, eu-2:"))
+	b.Until("eu uses its backup buckets", chromium.Says("#failover", "on for eu-1, eu-2."))
 	b.Until("the notification names the region", chromium.Says("#incidents .bad .title", "region eu"))
 	b.Until("it links to the runbook", chromium.Says("#incidents .body a", "RUNBOOK.md#"))
 	b.Do(chromedp.EmulateViewport(320, 640))
@@ -42,7 +42,7 @@ func TestAPersonRehearsesAPartition(t *testing.T) {
 		[...document.querySelectorAll("#alerts-card div")].every((e) => e.scrollWidth <= e.clientWidth)`)
 
 	b.Do(chromedp.Click("#repair"))
-	b.Until("the failover ends", chromium.Says("#failover", "Off on every node"))
+	b.Until("they are switched off", chromium.Says("#failover", "on for no node"))
 	b.Until("the only incident is resolved", `document.querySelector("#incidents").children.length === 1 && `+chromium.Says("#incidents .good summary", "Resolved"))
 	b.Quiet()
 }

@@ -23,7 +23,7 @@ type pageCmd struct {
 	Listen string `default:"127.0.0.1:8088" help:"Address of the web page (default ${default}). If the port is in use, the next free port is used."`
 	Config string `placeholder:"FILE" help:"Run the limits, groups and plans of this config file (default: four example limits). Its peers, stores, issuers and webhooks are never contacted."`
 	Nodes  int    `default:"2" help:"Number of nodes in each of the three regions (default ${default})."`
-	Seed   uint64 `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
+	Seed   uint64 `default:"1" help:"Random seed for the simulated network (default ${default})."`
 	Alerts bool   `help:"Run Prometheus and Alertmanager from the PATH with the shipped rules and routes, and show their alerts."`
 }
 

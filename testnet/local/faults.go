@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/program"
@@ -34,13 +35,17 @@ func (t *Testnet) Start(name string) error {
 	switch {
 	case err != nil:
 		return err
-	case m.Node == nil && !m.Ended():
+	case m.Node != nil:
+		return fmt.Errorf("local: %s is running already", name)
+	case !m.Ended():
 		return fmt.Errorf("local: %s is still stopping: start it a little later", name)
 	}
+	delete(t.stopped, name)
 	if err := t.Cluster.Start(m); err != nil {
+		t.failures[name] = err.Error()
 		return err
 	}
-	delete(t.stopped, name)
+	delete(t.failures, name)
 	t.note(judge.Start, name)
 	return nil
 }
@@ -151,20 +156,30 @@ func (t *Testnet) Reload(via string, limits []crdt.Definition) error {
 	return t.Cluster.Reload(m, limits)
 }
 
-// portWait is how long the ports of a crashed node may be held by what is left of it.
+// portWait is how long a starting node waits for a port that another program holds.
 const portWait = 2 * time.Second
 
-// ports are those that the node had, so that programs that watch it find it again after a restart, or any
-// if they are lost to another program.
-func (t *Testnet) ports(name string) (http string, metrics int) {
+// setPorts gives a node the ports that it had, so that callers and Prometheus find it again after a
+// restart. It fails if another program has taken one.
+func (t *Testnet) setPorts(c *config.Config) error {
 	t.mu.Lock()
-	was := t.bound[name]
+	was, hasRun := t.bound[c.Node]
 	t.mu.Unlock()
-	at, err := netip.ParseAddrPort(was.Metrics)
-	if err != nil || !free(was.HTTP) || !free(was.Metrics) { // an error: this is its first start
-		return fmt.Sprint("127.0.0.1:", newPort()), newPort()
+	if !hasRun {
+		c.HTTP, c.MetricsPort = fmt.Sprint("127.0.0.1:", newPort()), newPort()
+		return nil
 	}
-	return was.HTTP, int(at.Port())
+	metrics, err := netip.ParseAddrPort(was.Metrics)
+	if err != nil {
+		return fmt.Errorf("local: %w", err)
+	}
+	c.HTTP, c.MetricsPort = was.HTTP, int(metrics.Port())
+	for _, addr := range []string{was.HTTP, was.Metrics} {
+		if err := awaitPort(addr, t.byName[c.Node]); err != nil {
+			return fmt.Errorf("%w; stop the program that has this port, and start the node again", err)
+		}
+	}
+	return nil
 }
 
 // newPort prefers a port that the kernel gives to no connection while its node is down.
@@ -173,13 +188,17 @@ func newPort() int {
 	return port
 }
 
-// free waits until nobody listens on an address.
-func free(addr string) bool {
-	for end := time.Now().Add(portWait); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if l, err := net.Listen("tcp", addr); err == nil {
-			l.Close()
-			return true
+// awaitPort waits until nobody listens on an address. What is left of a crashed node on m may hold
+// it for as long as that takes to exit.
+func awaitPort(addr string, m *sim.Machine) error {
+	for end := time.Now().Add(portWait); ; time.Sleep(5 * time.Millisecond) {
+		isLastTry := time.Now().After(end) && m.Buried()
+		l, err := net.Listen("tcp", addr)
+		if err == nil {
+			return l.Close()
+		}
+		if isLastTry {
+			return err
 		}
 	}
-	return false
 }

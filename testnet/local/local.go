@@ -84,6 +84,8 @@ type Testnet struct {
 	voters  int             // gossip.voters of later starts
 	stopped map[string]bool // nodes whose last run was ended by Stop
 
+	failures map[string]string // by node: why its last start or run has failed
+
 	mu    sync.Mutex                  // guards bound
 	bound map[string]config.Addresses // as nodes say when they start
 }
@@ -103,7 +105,7 @@ func New(cfg Config) (_ *Testnet, err error) {
 		return nil, fmt.Errorf("local: %w", err)
 	}
 	t := &Testnet{cfg: cfg, byName: make(map[string]*sim.Machine), skew: make(map[string]time.Duration),
-		bound: make(map[string]config.Addresses), stopped: make(map[string]bool)}
+		bound: make(map[string]config.Addresses), stopped: make(map[string]bool), failures: make(map[string]string)}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -154,7 +156,9 @@ func (t *Testnet) tune(c *config.Config) error {
 	if t.cfg.Virtual {
 		c.Tick = virtualTick
 	} else {
-		c.HTTP, c.MetricsPort = t.ports(c.Node)
+		if err := t.setPorts(c); err != nil {
+			return err
+		}
 		c.GRPC = "127.0.0.1:0"
 		c.Started = func(a config.Addresses) {
 			t.mu.Lock()
@@ -198,6 +202,12 @@ func (t *Testnet) Run(d time.Duration, flows []*sim.Flow) error {
 		}
 	}
 	t.Cluster.Run(d, flows)
+	for _, m := range t.Cluster.Machines {
+		if m.Node != nil && m.Ended() {
+			t.Cluster.Stop(m)
+			t.failures[m.Name] = "it has exited with an error"
+		}
+	}
 	return t.Failed()
 }
 
@@ -208,16 +218,16 @@ func (t *Testnet) State(name string) State {
 	case m == nil:
 		return State{Reason: "there is no such node"}
 	case m.Node == nil && !m.Ended():
-		return State{Reason: "stopping", Stopped: t.stopped[name]}
+		return State{Reason: "stopping", Stopped: t.stopped[name], Exiting: true}
 	case m.Node == nil:
-		return State{Reason: "down", Stopped: t.stopped[name]}
+		return State{Reason: "down", Stopped: t.stopped[name], Failure: t.failures[name]}
 	}
 	s := State{Up: true, Cluster: m.Node.Cluster(), Limits: make(map[string]Limit)}
 	s.Ready, s.Reason = m.Node.Ready()
 	stats := m.Node.Stats()
 	for i := range stats.Limits {
 		l := &stats.Limits[i]
-		s.Limits[l.Name] = Limit{l.ConfiguredRate, l.OfferedRate, l.Allowed + l.Overflow, l.Rejected, l.Backup}
+		s.Limits[l.Name] = Limit{l.ConfiguredRate, l.OfferedRate, l.Allowed + l.Overflow, l.Rejected, l.Backup, l.Shadow}
 	}
 	return s
 }

@@ -22,8 +22,10 @@ type Machine struct {
 type State struct {
 	Up      bool // a process runs
 	Stopped bool // it is not up because of Stop, rather than a crash
+	Exiting bool // it is not up, but cannot be started yet
 	Ready   bool // as /readyz says
 	Reason  string
+	Failure string           // why it is not up, if it could not start or has exited by itself
 	Cluster api.Cluster      // as GET /v1/cluster
 	Limits  map[string]Limit // as its metrics say
 }
@@ -32,4 +34,5 @@ type State struct {
 type Limit struct {
 	Configured, Refill        float64 // tokens a second: by the config, and now, as openclaw_token_bucket_refill_rate
 	Allowed, Rejected, Backup uint64  // takes since the node's start
+	Shadow                    uint64  // further takes, which only shadow mode has allowed
 }

@@ -20,7 +20,7 @@ import (
 // stores, a real Chromium, and everything by mouse or keyboard.
 func TestAPersonCutsAndHeals(t *testing.T) {
 	b := person{chromium.Open(t)}
-	url := serveLocal(t, nil)
+	url := serveLocal(t, local.Config{}, nil).url
 	b.Do(chromedp.EmulateViewport(1280, 946), chromedp.Navigate(url))
 	b.Until("the page lives", `document.body.dataset.live === "yes"`)
 	b.Until("load runs", `Number(document.querySelector(".sum span").textContent.match(/admitted ([\d,]+)/)?.[1].replaceAll(",", "")) > 100`)
@@ -28,8 +28,8 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 	b.tidy()
 
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
-	b.Until("eu's refill falls below 20 %", share("eu")+" < 0.2")
-	b.Until("the log tells", chromium.Says("#log", "eu is cut off")+" && "+chromium.Says("#log", "refill in eu fell below 20 %: per-user"))
+	b.Until("eu's refill falls below 20%", share("eu")+" < 0.2")
+	b.Until("the log tells", chromium.Says("#log", "eu is cut off")+" && "+chromium.Says("#log", "refill in eu fell below 20%: per-user"))
 	b.Until("the page says why", chromium.Says("#why", "eu reaches 2 of 6 members: no majority.")+" && "+chromium.Says("#why .bad", "(per-user) do not refill"))
 	b.Until("the others carry its part", share("us")+" >= 0.95 && "+share("ap")+" >= 0.95")
 	b.tidy()
@@ -37,13 +37,8 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
 	b.Until("eu refills again", share("eu")+" >= 0.95")
 	b.Until("the log tells", chromium.Says("#log", "refill in eu recovered"))
-	b.Until("the nodes agree", chromium.Says("#log", "ms after the network was repaired: every node has all earlier usage"))
+	b.Until("the nodes agree", chromium.Says("#log", "ms after the repair: every running node has all earlier usage"))
 	b.Until("all is well", chromium.Says("#why", "Every node reaches every other node"))
-
-	b.Do(chromedp.Click(`button[aria-label="500, KV"]`))
-	b.Until("the fallback is active", chromium.Says(`[data-store="redis"]`, "fallback active")+" && "+chromium.Says("#log", "fallback started"))
-	b.Do(chromedp.Click(`button[aria-label="500, KV"]`))
-	b.Until("it ends", chromium.Says(`[data-store="kv"]`, "healthy")+" && "+chromium.Says("#log", "fallback ended"))
 
 	b.tidy()
 	const showsOldest = `document.querySelector("#log").lastChild.checkVisibility()`
@@ -112,9 +107,9 @@ func TestWarningsAboutTheLoadDoNotBuryOthers(t *testing.T) {
 		alerts = append(alerts, map[string]any{"state": "firing", "labels": map[string]string{"alertname": name, "severity": "warning"}})
 		messages = append(messages, map[string]string{"title": name, "text": "RUNBOOK.md#" + strings.ToLower(name)})
 	}
-	url := serveLocal(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	url := serveLocal(t, local.Config{}, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		respond(w, http.StatusOK, "application/json", map[string]any{"alerts": alerts, "messages": messages})
-	}))
+	})).url
 	b.Do(chromedp.EmulateViewport(1280, 946), chromedp.Navigate(url))
 	const visible = `document.querySelector("#alerts-card").innerText`
 	b.Until("only the lost node shows", visible+`.match(/OpenClaw\w+/g).join() === "OpenClawNodeDown,OpenClawNodeDown"`)
@@ -128,9 +123,18 @@ func share(region string) string {
 	return fmt.Sprintf(`Number(document.querySelector('.tile[data-limit="per-user"][data-region=%q]').dataset.share)`, region)
 }
 
+// served is what the command prints about a testnet.
+type served struct {
+	url      string
+	machines []local.Machine
+	token    string
+}
+
 // serveLocal runs the page of a testnet of real nodes, under load, until the test ends.
-func serveLocal(t *testing.T, alerts http.Handler) (url string) {
-	testnet, err := local.New(local.Config{Seed: 1, Endless: true, KnownSize: true})
+func serveLocal(t *testing.T, cfg local.Config, alerts http.Handler) served {
+	cfg.Seed = 1
+	cfg.Endless, cfg.KnownSize = true, true
+	testnet, err := local.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,5 +154,5 @@ func serveLocal(t *testing.T, alerts http.Handler) (url string) {
 			t.Error(err)
 		}
 	})
-	return "http://" + l.Addr().String() + "/"
+	return served{"http://" + l.Addr().String() + "/", testnet.Machines(), testnet.OperatorToken}
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/openclaw/edge/testnet/local"
 )
@@ -69,17 +68,17 @@ func (h *hub) do(c command) (done string, err error) {
 	case "unscraped":
 		done, err = h.doUnscraped(c)
 	case "slow":
-		done = "the WAN is slow and lossy: 3× latency and 10 % packet loss"
+		done = "the WAN is slow and lossy: 3× latency and 10% packet loss"
 		if !c.On {
 			done = "the WAN is normal again"
 		}
 		h.faults.slow = c.On
 		err = h.cutOrMend()
 	case "flood":
-		if c.On && h.traffic != nil && h.traffic.flood == nil {
+		if c.On && h.traffic.flood == nil {
 			return "", mistaken("a flood needs a limit that is not global, strict or a concurrency limit")
 		}
-		h.load.flooding = c.On
+		h.traffic.flooding = c.On
 		done = "flood of new keys started"
 		if !c.On {
 			done = "flood of new keys stopped"
@@ -88,7 +87,7 @@ func (h *hub) do(c command) (done string, err error) {
 		if !slices.Contains(loads, c.Times) {
 			return "", mistaken("load times %g: must be one of %v", c.Times, loads)
 		}
-		h.load.times = c.Times
+		h.traffic.times = c.Times
 		done = fmt.Sprintf("load: %g times the normal load", c.Times)
 	case "repair":
 		return h.healAll()
@@ -163,12 +162,15 @@ func (h *hub) doNode(c command) (string, error) {
 		delete(h.starting, c.Name)
 		return c.Name + " was killed", h.w.Crash(c.Name)
 	case "start":
-		h.starting[c.Name] = h.w.Now()
+		if h.w.State(c.Name).Up {
+			return "", fmt.Errorf("%s is running already", c.Name)
+		}
+		h.starting[c.Name] = true
 		return c.Name + " is starting", nil
 	case "restart":
 		err := h.w.Stop(c.Name)
 		if err == nil {
-			h.starting[c.Name] = h.w.Now()
+			h.starting[c.Name] = true
 		}
 		return c.Name + " is restarting gracefully", err
 	case "pause":
@@ -192,7 +194,7 @@ func (h *hub) doStore(name, fault string) (string, error) {
 	h.stores[name] = fault
 	switch fault {
 	case "":
-		return shown + " is working again", nil
+		return shown + " is repaired", nil
 	case "429", "500":
 		return shown + " returns " + fault, nil
 	case "hang":
@@ -215,7 +217,7 @@ func (h *hub) healAll() (string, error) {
 	h.faults.clear()
 	h.unscraped.Clear()
 	errs := []error{h.cutOrMend()}
-	h.load.flooding = false
+	h.traffic.flooding = false
 	for _, name := range []string{"kv", "redis"} {
 		if h.stores[name] != "" {
 			_, err := h.doStore(name, "")
@@ -225,9 +227,7 @@ func (h *hub) healAll() (string, error) {
 	for _, m := range h.machines {
 		switch s := h.w.State(m.Name); {
 		case !s.Up:
-			if _, waits := h.starting[m.Name]; !waits {
-				h.starting[m.Name] = h.w.Now()
-			}
+			h.starting[m.Name] = true
 		case s.Cluster.RefillPaused:
 			errs = append(errs, h.w.Pause(m.Name, false))
 		}
@@ -237,18 +237,14 @@ func (h *hub) healAll() (string, error) {
 	return done, errors.Join(errs...)
 }
 
-// giveUpStarting is how long a node that was stopped may take to make room for its successor.
-const giveUpStarting = 20 * time.Second
-
-// start starts the nodes that wait for it. One that still winds up is tried again.
+// start starts the nodes that wait for it, as soon as their last runs have ended.
 func (h *hub) start() {
-	for name, since := range h.starting {
-		err := h.w.Start(name)
-		if err != nil && h.w.Now()-since < giveUpStarting {
+	for name := range h.starting {
+		if h.w.State(name).Exiting {
 			continue
 		}
 		delete(h.starting, name)
-		if err != nil {
+		if err := h.w.Start(name); err != nil {
 			h.saw(fmt.Sprintf("%s did not start: %v", name, err), bad)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // describe returns what the card of a limit says about its definition.
 func describe(d *crdt.Definition) helloLimit {
 	l := helloLimit{Name: d.Name, Policy: d.Policy.String(), Capacity: capacityOf(d), Rate: refillRate(d), Backup: d.Backup != nil,
-		Unit: cmp.Or(d.Amount, "tokens"), Unlimited: d.Capacity == crdt.Unlimited}
+		Unit: cmp.Or(d.Amount, "tokens"), Unlimited: d.Capacity == crdt.Unlimited, InFlight: d.InFlight}
 	switch {
 	case d.InFlight:
 		l.Unit, l.Window = "requests", "at once"

@@ -50,7 +50,10 @@ func (s *sight) cappedByPlans() (capped []crdt.Definition) {
 // effect is a sentence about limits, without their names.
 type effect struct{ kind, outcome string }
 
-var unaffected effect
+var (
+	unaffected   effect
+	strictDenies = effect{"Strict limits", "deny every request"}
+)
 
 // effectOn derives the effect on a limit from what the nodes report, because the same policy has
 // different effects in a partition, after a clean stop, and behind one broken link.
@@ -63,7 +66,7 @@ func (r *regionSight) effectOn(d *crdt.Definition) effect {
 	case d.Capacity == crdt.Unlimited:
 		return unaffected
 	case d.Strict && r.deniesStrict():
-		return effect{"Strict limits", "deny every request"}
+		return strictDenies
 	case d.Strict:
 		return unaffected
 	case d.InFlight:
@@ -87,7 +90,7 @@ func reduced(kind string, share float64, none, partly string) effect {
 	case 1:
 		return unaffected
 	}
-	return effect{kind, fmt.Sprintf(partly, fmt.Sprintf("%.0f %%", 100*share))}
+	return effect{kind, fmt.Sprintf(partly, fmt.Sprintf("%.0f%%", 100*share))}
 }
 
 // minorityNotes returns what else follows from having no majority.
@@ -107,7 +110,7 @@ func (s *sight) minorityNotes(r *regionSight) (sentences []string) {
 	}
 	backups := limitsWhere(func(d *crdt.Definition) bool { return d.Backup != nil && d.Policy == crdt.Quorum })
 	serves := r.served > 0 && s.at-r.served < servedLately
-	add(backups != nil && serves, "Backup buckets are in use for "+abridge(backups)+".")
+	add(backups != nil && serves, "The nodes use their backup buckets for "+abridge(backups)+".")
 	add(backups != nil && !serves, "Backup buckets are ready for "+abridge(backups)+".")
 
 	isSplit := slices.ContainsFunc(s.regions, func(other *regionSight) bool { return other != r && len(other.up()) > 0 })

@@ -140,7 +140,7 @@ func compare(t *testing.T, h *hub, allowed map[pair]int) {
 
 // promised returns the share of a limit that a sentence leads its reader to expect.
 func promised(sentence string) float64 {
-	if m := regexp.MustCompile(`(\d+) %`).FindStringSubmatch(sentence); m != nil {
+	if m := regexp.MustCompile(`(\d+)%`).FindStringSubmatch(sentence); m != nil {
 		percent, _ := strconv.ParseFloat(m[1], 64) // it has only digits
 		return percent / 100
 	}

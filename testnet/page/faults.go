@@ -154,16 +154,6 @@ func (f *faults) apply(w network, now time.Duration) (mended bool, err error) {
 	return mended, err
 }
 
-// delay is what one direction's healthy link, or its slow one, makes a packet wait in the mean.
-func (f *faults) delay(from, to string) time.Duration {
-	link := f.normal(from, to)
-	d := link.Delay + link.Jitter/2
-	if f.told[pair{from, to}].slow {
-		d *= slowTimes
-	}
-	return d
-}
-
 // clear turns everything off.
 func (f *faults) clear() {
 	clear(f.regions)

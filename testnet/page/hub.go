@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,11 +30,13 @@ type hub struct {
 
 	unscraped sync.Map // its keys are the regions that Prometheus is cut off from
 
+	requests requests
+
 	faults    *faults
-	load      *load
-	traffic   *traffic                 // replaces the flows of load; nil with the demo's limits
-	stores    map[string]string        // fault by store
-	starting  map[string]time.Duration // nodes to start, since when
+	traffic   *traffic
+	rates     rates
+	stores    map[string]string // fault by store
+	starting  map[string]bool   // nodes to start once their last run has ended
 	watch     *watch
 	healed    time.Duration // when the heal was that the nodes have not agreed after yet
 	agreeing  bool
@@ -48,20 +49,25 @@ type hub struct {
 	lookAgain time.Duration // not before
 }
 
-func newHub(testnet *local.Testnet) *hub {
+// newHub returns a hub whose traffic the caller must close.
+func newHub(testnet *local.Testnet) (*hub, error) {
+	load, err := newTraffic(testnet)
+	if err != nil {
+		return nil, err
+	}
 	h := &hub{
 		w: testnet, machines: testnet.Machines(), orders: make(chan func()), over: make(chan struct{}),
-		faults: newFaults(testnet.Machines(), testnet.Between), load: newLoad(), watch: newWatch(),
-		stores: map[string]string{}, starting: map[string]time.Duration{},
+		faults: newFaults(testnet.Machines(), testnet.Between), traffic: load, watch: newWatch(),
+		stores: map[string]string{}, starting: map[string]bool{},
 	}
 	h.publish(new(frame))
-	return h
+	return h, nil
 }
 
 // run turns until ctx ends. No order is left waiting: code that sends one sees over.
 func (h *hub) run(ctx context.Context) {
 	defer close(h.over)
-	h.saw(fmt.Sprintf("%d nodes in %d regions, under load", len(h.machines), len(h.faults.names)), note)
+	h.saw(fmt.Sprintf("started %s in %s", plural(len(h.machines), "node"), plural(len(h.faults.names), "region")), note)
 	for ctx.Err() == nil {
 		h.turn()
 	}
@@ -69,12 +75,8 @@ func (h *hub) run(ctx context.Context) {
 
 // turn lets some time pass, does what is due, and tells the browsers.
 func (h *hub) turn() {
-	flows := h.load.now()
-	if h.traffic != nil {
-		flows = nil
-		h.traffic.send(h.load)
-	}
-	if err := h.w.Run(turnFor, flows); err != nil {
+	h.traffic.send()
+	if err := h.w.Run(turnFor, nil); err != nil {
 		h.saw(fmt.Sprintf("the testnet failed: %v", err), bad)
 	}
 	for more := true; more; {
@@ -114,17 +116,7 @@ func (h *hub) converged() {
 		}
 	}
 	h.agreeing = false
-	h.saw(fmt.Sprintf("converged %d ms after the network was repaired: every node has all earlier usage.%s", after.Milliseconds(), h.overdrafts()), good)
-}
-
-// overdrafts says how far over the limits the cluster ever was.
-func (h *hub) overdrafts() string {
-	if h.traffic != nil {
-		return ""
+	if len(h.w.Up()) > 1 {
+		h.saw(english.Sprintf("converged %d ms after the repair: every running node has all earlier usage", after.Milliseconds()), good)
 	}
-	var each []string
-	for _, d := range h.w.Limits() {
-		each = append(each, fmt.Sprintf("%s by %.0f tokens", d.Name, h.w.Observed.Tallies[d.Name].Overdraft))
-	}
-	return " Peak overshoot so far: " + strings.Join(each, ", ")
 }

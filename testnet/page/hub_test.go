@@ -30,7 +30,12 @@ func virtually(t *testing.T, story func(t *testing.T, h *hub)) {
 				t.Error(err)
 			}
 		}()
-		story(t, newHub(testnet))
+		h, err := newHub(testnet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer h.traffic.close()
+		story(t, h)
 	})
 }
 
@@ -73,21 +78,20 @@ func TestThePageSaysWhy(t *testing.T) {
 			log    []string
 		}{
 			{nil, time.Second, []string{"Every node reaches every other node"}, "all 6 nodes reach each other", nil},
-			{[]command{{Do: "region", Name: "eu", Mode: both}}, time.Second, []string{"eu has just been cut off. Its nodes detect this after the failure-detection timeout of 3s"}, "", nil},
 			{[]command{{Do: "region", Name: "eu", Mode: both}}, 7 * time.Second, []string{
 				"eu reaches 2 of 6 members: no majority.", "Rate limits (per-user) do not refill.",
-				"Backup buckets are in use for per-user.", "Rate limits (per-tenant) refill at 33 % of their rate.",
-				"Quotas (per-minute) get 33 % of their capacity when they reset.", "Open limits (per-ip) admit the whole limit",
-				"us and ap each reach 4 of 6 members: still a majority.", "Rate limits (per-tenant) refill at 67 % of their rate.",
+				"The nodes use their backup buckets for per-user.", "Rate limits (per-tenant) refill at 33% of their rate.",
+				"Quotas (per-minute) get 33% of their capacity when they reset.", "Open limits (per-ip) admit the whole limit",
+				"us and ap each reach 4 of 6 members: still a majority.", "Rate limits (per-tenant) refill at 67% of their rate.",
 				"The other limits (per-user and per-ip) keep their full rate",
-			}, "no majority in eu", []string{"eu is cut off", "eu cannot reach us and ap", "us cannot reach eu", "refill in eu fell below 20 %: per-user", "eu-1 is not ready: no majority"}},
+			}, "no majority in eu", []string{"eu is cut off", "eu cannot reach us and ap", "us cannot reach eu", "refill in eu fell below 20%: per-user", "eu-1 is not ready: no majority"}},
 			{[]command{{Do: "region", Name: "eu", Mode: out}}, 2 * time.Second, []string{"Some nodes are late to respond"}, "", nil},
 			{[]command{{Do: "region", Name: "eu", Mode: both}, {Do: "node", Name: "eu-1", Act: "pause"}, {Do: "node", Name: "eu-2", Act: "pause"}},
 				5 * time.Second, []string{"eu reaches 2 of 6 members."}, "", nil},
-			{[]command{{Do: "link", From: "eu", To: "us", Mode: both}}, 5 * time.Second, []string{"eu and us each reach 4 of 6 members: still a majority"}, "eu: reaches 4 of 6", nil},
-			{[]command{{Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us-2 is down.", "The other limits (per-user and per-ip) keep their full rate"}, "eu: reaches 5 of 6", []string{"us-2 is down"}},
-			{[]command{{Do: "node", Name: "us-1", Act: "crash"}, {Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us: all nodes are down"}, "all nodes are down in us", nil},
-			{[]command{{Do: "node", Name: "ap-1", Act: "pause"}}, time.Second, []string{"ap-1's refill daemon is paused"}, "ap-1: paused", nil},
+			{[]command{{Do: "link", From: "eu", To: "us", Mode: both}}, 5 * time.Second, []string{"eu and us each reach 4 of 6 members: still a majority"}, "no connection on eu–us", nil},
+			{[]command{{Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us-2 is down.", "The other limits (per-user and per-ip) keep their full rate"}, "us-2 is down", []string{"us-2 is down"}},
+			{[]command{{Do: "node", Name: "us-1", Act: "crash"}, {Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us: all nodes are down"}, "us is down", nil},
+			{[]command{{Do: "node", Name: "ap-1", Act: "pause"}}, time.Second, []string{"ap-1's refill daemon is paused"}, "refill is paused on ap-1", nil},
 		} {
 			h.log = nil
 			pass(t, h, x.after, x.do...)
@@ -146,8 +150,8 @@ func TestRepairRepairsEverything(t *testing.T) {
 		pass(t, h, 6*time.Second, command{Do: "region", Name: "eu", Mode: both}, command{Do: "link", From: "us", To: "ap", Mode: flap},
 			command{Do: "slow", On: true}, command{Do: "node", Name: "ap-1", Act: "crash"}, command{Do: "node", Name: "ap-2", Act: "pause"},
 			command{Do: "node", Name: "us-1", Act: "restart"}, command{Do: "flood", On: true})
-		if len(h.load.now()) != 4 {
-			t.Errorf("%d flows, want the flood, too", len(h.load.now()))
+		if rate := h.rates.perSecond(counter{kind: allowed}); rate < floodPerSecond/2 {
+			t.Errorf("%g allowed requests per second, want those of the flood", rate)
 		}
 		pass(t, h, 30*time.Second, command{Do: "repair"})
 		for _, m := range h.machines {
@@ -155,8 +159,8 @@ func TestRepairRepairsEverything(t *testing.T) {
 				t.Errorf("%s: %+v", m.Name, s)
 			}
 		}
-		if logged(h, "after the network was repaired: every node has all earlier usage") == 0 || logged(h, "refill in eu recovered") == 0 || len(h.load.now()) != 3 {
-			t.Errorf("%d flows, log %+v", len(h.load.now()), h.log)
+		if logged(h, "after the repair: every running node has all earlier usage") == 0 || logged(h, "refill in eu recovered") == 0 || h.traffic.flooding {
+			t.Errorf("flooding: %v, log %+v", h.traffic.flooding, h.log)
 		}
 		before := len(h.log)
 		for range 50 {
@@ -164,10 +168,6 @@ func TestRepairRepairsEverything(t *testing.T) {
 		}
 		if n := len(h.log); n != before+1 {
 			t.Errorf("%d new lines for the same thing", n-before)
-		}
-		pass(t, h, 0, command{Do: "load", Times: 4})
-		if got := h.load.perSecond(); got != 4*470 {
-			t.Errorf("%g takes a second at four times the load", got)
 		}
 	})
 }

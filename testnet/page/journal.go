@@ -2,7 +2,6 @@ package page
 
 import (
 	"slices"
-	"time"
 
 	"github.com/openclaw/edge/testnet/judge"
 )
@@ -52,18 +51,11 @@ func minuteBefore(now float64, points []point) (sums map[string]judge.Sum) {
 func (h *hub) did(text, tone string) { h.enter(true, text, tone) }
 func (h *hub) saw(text, tone string) { h.enter(false, text, tone) }
 
-// again is for how long the same thing seen again is not worth a line.
-const again = 10 * time.Second
-
+// enter adds a line, unless it would repeat the newest event.
 func (h *hub) enter(did bool, text, tone string) {
 	now := h.w.Now()
-	for _, e := range slices.Backward(h.log) {
-		if e.At < (now - again).Seconds() {
-			break
-		}
-		if !did && !e.Did && e.Text == text {
-			return
-		}
+	if !did && len(h.log) > 0 && h.log[len(h.log)-1].Text == text {
+		return
 	}
 	h.entries++
 	h.log = added(h.log, entry{Seq: h.entries, At: now.Seconds(), Did: did, Tone: tone, Text: text}, maxEntries)

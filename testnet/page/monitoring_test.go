@@ -5,12 +5,13 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/tier"
 )
 
 func TestTargetsAreServedWithoutAlerts(t *testing.T) {
 	tier.Integration(t)
-	url := serveLocal(t, nil)
+	url := serveLocal(t, local.Config{}, nil).url
 	get := func(url string, want int) *http.Response {
 		t.Helper()
 		res, err := http.Get(url)

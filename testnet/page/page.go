@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/testnet/local"
@@ -23,6 +24,7 @@ const (
 //
 //	part   owns                              leaves
 //	hub    the testnet, and what is known    when ctx ends, or serve has failed
+//	scrape the nodes' request counters      with the hub
 //	serve  the listener, a request each      when the hub has left, which ends all event streams
 func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) error {
 	return RunWithAlerts(ctx, testnet, l, nil)
@@ -30,14 +32,12 @@ func Run(ctx context.Context, testnet *local.Testnet, l net.Listener) error {
 
 // RunWithAlerts is Run with a card for the status handler of alerts.Rehearse.
 func RunWithAlerts(ctx context.Context, testnet *local.Testnet, l net.Listener, status http.Handler) (err error) {
-	h := newHub(testnet)
-	h.alerts = status
-	if !isDemo(testnet.Limits()) {
-		if h.traffic, err = newTraffic(testnet); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, h.traffic.close()) }()
+	h, err := newHub(testnet)
+	if err != nil {
+		return err
 	}
+	defer func() { err = errors.Join(err, h.traffic.close()) }()
+	h.alerts = status
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	server := &http.Server{Handler: h.handler(), ReadHeaderTimeout: readHeader, IdleTimeout: idle, ErrorLog: log.New(io.Discard, "", 0)}
@@ -46,6 +46,9 @@ func RunWithAlerts(ctx context.Context, testnet *local.Testnet, l net.Listener, 
 		defer stop()
 		served <- server.Serve(l)
 	}()
+	var scraping sync.WaitGroup
+	defer scraping.Wait()
+	scraping.Go(func() { h.requests.scrape(ctx, h.machines) })
 	h.run(ctx)
 
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), readHeader)

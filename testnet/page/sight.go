@@ -24,7 +24,6 @@ type regionSight struct {
 	nodes      []*nodeSight
 	fromBackup uint64        // takes that its backup buckets have served
 	served     time.Duration // when that was last more than before; 0: never
-	cut        mode          // what its switch says
 }
 
 type nodeSight struct {
@@ -39,7 +38,7 @@ func (n *nodeSight) joined() bool { return n.Up && n.Cluster.ExpectedMembers > 0
 func (h *hub) sight() *sight {
 	s := &sight{at: h.w.Now(), definitions: h.w.Limits(), limits: withoutPlans(h.w.Limits()), lease: 3 * time.Second}
 	for _, name := range h.faults.names {
-		s.regions = append(s.regions, &regionSight{name: name, cut: h.faults.regions[name]})
+		s.regions = append(s.regions, &regionSight{name: name})
 	}
 	for _, m := range h.machines {
 		n := &nodeSight{m, h.w.State(m.Name)}
@@ -57,27 +56,55 @@ func (s *sight) region(name string) *regionSight {
 	return s.regions[slices.IndexFunc(s.regions, func(r *regionSight) bool { return r.name == name })]
 }
 
-// falling is the running nodes whose snapshots go to Redis.
-func (s *sight) falling() (names []string) {
-	for _, n := range s.nodes {
-		if n.Up && n.Cluster.Store.FallbackActive {
-			names = append(names, n.Name)
+// up returns the nodes that run.
+func (s *sight) up() []*nodeSight {
+	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *nodeSight) bool { return !n.Up })
+}
+
+// names names nodes, and where it is all of a region, the region.
+func (s *sight) names(nodes []*nodeSight) (names []string) {
+	for _, r := range s.regions {
+		var own []string
+		for _, n := range r.nodes {
+			if slices.Contains(nodes, n) {
+				own = append(own, n.Name)
+			}
 		}
+		if len(own) == len(r.nodes) {
+			own = []string{r.name}
+		}
+		names = append(names, own...)
 	}
 	return names
 }
 
-// lag is the age, in ms, of the oldest change that some node of one region has for one of
-// another and that has not been acknowledged.
-func (s *sight) lag(from, to string) (worst float64) {
-	for _, n := range s.region(from).nodes {
-		for _, m := range n.Cluster.Members {
-			if n.Up && m.Region == to {
-				worst = max(worst, m.LagMS)
+func (s *sight) namesWhere(matches func(*nodeSight) bool) []string {
+	return s.names(slices.DeleteFunc(slices.Clone(s.nodes), func(n *nodeSight) bool { return !matches(n) }))
+}
+
+// link returns what the running nodes of two regions report about each other.
+func (s *sight) link(a, b string) (l linkReport) {
+	var sum, count float64
+	for _, way := range []pair{{a, b}, {b, a}} {
+		for _, n := range s.region(way.From).up() {
+			for _, m := range n.Cluster.Members {
+				isRunning := slices.ContainsFunc(s.region(way.To).nodes, func(other *nodeSight) bool { return other.Name == m.Node && other.joined() })
+				if !isRunning {
+					continue
+				}
+				l.Lag = max(l.Lag, m.LagMS)
+				l.Unreachable = l.Unreachable || m.State != "alive"
+				if m.RTTMS > 0 {
+					sum += m.RTTMS
+					count++
+				}
 			}
 		}
 	}
-	return worst
+	if count > 0 {
+		l.RTT = new(round(sum/count, 1))
+	}
+	return l
 }
 
 // up is the nodes that run.

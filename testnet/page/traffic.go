@@ -2,7 +2,7 @@ package page
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,9 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/nodetest/inside"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/local"
@@ -24,13 +22,12 @@ import (
 )
 
 const (
-	mostPending  = 10_000 // requests and open reservations; further ones are not sent
-	bucketsShown = 6      // of each limit
+	mostPending    = 10_000 // requests and open reservations; further ones are not sent
+	floodPerSecond = 500
 )
 
-// traffic is the load on a user's limits. The flows of package sim cannot carry it: they block on
-// strict limits, and their ideal is a token bucket. Here each request has a goroutine, and also
-// goes to a single node without faults, which is the ideal for limits of every kind.
+// traffic is the simulated load. Each request has a goroutine, and also goes to a single node
+// without faults, which is the ideal for limits of every kind.
 //
 // Only the hub calls its methods.
 type traffic struct {
@@ -39,15 +36,27 @@ type traffic struct {
 	flood          *stream // nil: no limit suits one
 	apis           map[*sim.Machine]endpoint
 	sentUntil      time.Duration
+	times          float64 // the multiple of the normal load
+	flooding       bool
 
 	ctx     context.Context // ends open reservations
 	stop    context.CancelFunc
 	pending sync.WaitGroup
 	places  chan struct{}
 
-	mu       sync.Mutex // guards sums and failures
-	sums     map[string]judge.Sum
-	failures map[string]string // by limit: why the ideal node rejected a request as invalid
+	mu       sync.Mutex // guards the rest
+	tallies  map[account]tally
+	routed   map[counter]uint64 // requests that failed, or that another node answered
+	failures map[string]string  // by limit: why the ideal node rejected a request as invalid
+}
+
+// account is one customer of one limit.
+type account struct{ limit, customer string }
+
+// tally counts the tokens in the responses to an account.
+type tally struct {
+	judge.Sum
+	excess int64 // the most by which Admitted has exceeded Ideal
 }
 
 // endpoint is one run of a node, with its HTTP API.
@@ -55,10 +64,6 @@ type endpoint struct {
 	*inside.Node
 	api   http.Handler
 	token string
-}
-
-func isDemo(limits []crdt.Definition) bool {
-	return slices.EqualFunc(limits, local.Limits(), func(a, b crdt.Definition) bool { return a.Same(&b) })
 }
 
 // newTraffic starts the ideal node, and assigns the plans of the customers.
@@ -69,7 +74,7 @@ func newTraffic(cluster *local.Testnet) (*traffic, error) {
 		return nil, err
 	}
 	t := &traffic{cluster: cluster, ideal: ideal, streams: planStreams(cluster.Limits()), apis: map[*sim.Machine]endpoint{}, sentUntil: cluster.Now(),
-		places: make(chan struct{}, mostPending), sums: map[string]judge.Sum{}, failures: map[string]string{}}
+		places: make(chan struct{}, mostPending), times: 1, tallies: map[account]tally{}, routed: map[counter]uint64{}, failures: map[string]string{}}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	assigned := map[string]bool{}
 	for _, s := range t.streams {
@@ -133,49 +138,52 @@ func (e endpoint) call(method, path, body string) ([]byte, error) {
 	return w.Body.Bytes(), nil
 }
 
-// perSecond returns the requests per second under the switches of l.
-func (t *traffic) perSecond(l *load) (sum float64) {
-	for _, s := range t.streams {
-		sum += s.perSecond * l.times
-	}
-	if l.flooding && t.flood != nil {
-		sum += t.flood.perSecond
-	}
-	return sum
-}
-
 // send starts the requests that are due, at the nodes in turn.
-func (t *traffic) send(l *load) {
+func (t *traffic) send() {
 	now := t.cluster.Now()
 	passed := min(now-t.sentUntil, 2*turnFor).Seconds() // a slow turn causes no burst
 	t.sentUntil = now
-	up := t.cluster.Up()
-	if len(up) == 0 {
-		return
-	}
 	for i, s := range t.streams {
-		for s.owed += passed * s.perSecond * l.times; s.owed >= 1; s.owed-- {
+		for s.owed += passed * s.perSecond * t.times; s.owed >= 1; s.owed-- {
 			s.sent++
-			t.start(s, s.customer, up[(i+s.sent)%len(up)])
+			t.start(s, s.customer, i+s.sent)
 		}
 	}
-	if s := t.flood; l.flooding && s != nil {
+	if s := t.flood; t.flooding && s != nil {
 		for s.owed += passed * s.perSecond; s.owed >= 1; s.owed-- {
 			s.sent++
-			t.start(s, customer{name: "new-" + strconv.Itoa(s.sent), number: len(t.streams) + s.sent}, up[s.sent%len(up)])
+			t.start(s, customer{name: "new-" + strconv.Itoa(s.sent), number: len(t.streams) + s.sent}, s.sent)
 		}
 	}
+}
+
+// route returns the name of the node whose turn it is, and the first node from there on that
+// serves. That is nil if none does.
+func (t *traffic) route(turn int) (first string, serving *sim.Machine) {
+	machines := t.cluster.Cluster.Machines
+	first = machines[turn%len(machines)].Name
+	for i := range machines {
+		if m := machines[(turn+i)%len(machines)]; m.Fit() {
+			return first, m
+		}
+	}
+	return first, nil
 }
 
 // start sends one request to a node of the cluster and to the ideal node. The two results are
 // counted together, so that the sums stay comparable.
-func (t *traffic) start(s *stream, c customer, m *sim.Machine) {
+func (t *traffic) start(s *stream, c customer, turn int) {
 	select {
 	case t.places <- struct{}{}:
 	default:
 		return
 	}
-	at, ideal := t.endpoint(t.cluster, m), t.endpoint(t.ideal, t.ideal.Cluster.Machines[0])
+	first, m := t.route(turn)
+	ideal := t.endpoint(t.ideal, t.ideal.Cluster.Machines[0])
+	var at endpoint
+	if m != nil {
+		at = t.endpoint(t.cluster, m)
+	}
 	t.pending.Go(func() {
 		defer func() { <-t.places }()
 		want, err := t.decide(ideal, s, &c)
@@ -184,14 +192,36 @@ func (t *traffic) start(s *stream, c customer, m *sim.Machine) {
 			return
 		}
 		got, err := t.decide(at, s, &c)
-		got.Allowed = got.Allowed && err == nil // the node may have stopped meanwhile
+		switch {
+		case err != nil:
+			got = node.Result{}
+			t.countRoute(counter{kind: failed})
+		case m.Name != first:
+			t.countRoute(counter{kind: failedOver, node: first, subject: m.Name})
+		}
 		t.count(s, &got, &want)
 	})
+}
+
+func (t *traffic) countRoute(c counter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.routed[c]++
+}
+
+// counters returns the numbers of requests that have failed, or have failed over.
+func (t *traffic) counters() map[counter]uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.routed)
 }
 
 // decide makes one request of a stream. It charges a ban for an allowed request, and settles a
 // reservation later.
 func (t *traffic) decide(e endpoint, s *stream, c *customer) (node.Result, error) {
+	if e.Node == nil {
+		return node.Result{}, errors.New("no node is running")
+	}
 	r := node.Request{Limit: s.target, Keys: s.keys(c), Cost: s.amounts[""], Amounts: maps.Clone(s.amounts)}
 	delete(r.Amounts, "")
 	if len(s.limits) == 1 && len(r.Amounts) > 0 {
@@ -235,7 +265,8 @@ func (t *traffic) count(s *stream, got, want *node.Result) {
 	defer t.mu.Unlock()
 	for i := range s.limits {
 		d := &s.limits[i]
-		sum, tokens := t.sums[d.Name], max(1, s.amounts[d.Amount])
+		who := account{d.Name, s.name}
+		sum, tokens := t.tallies[who], max(1, s.amounts[d.Amount])
 		if d.InFlight {
 			tokens = 1
 		}
@@ -248,7 +279,8 @@ func (t *traffic) count(s *stream, got, want *node.Result) {
 		if want.Allowed {
 			sum.Ideal += tokens
 		}
-		t.sums[d.Name] = sum
+		sum.excess = max(sum.excess, sum.Admitted-sum.Ideal)
+		t.tallies[who] = sum
 	}
 }
 
@@ -258,65 +290,39 @@ func (t *traffic) fail(s *stream, err error) {
 	t.failures[s.limits[0].Name] = fmt.Sprintf("The load cannot drive %s as the customer %s: %v", s.target, s.name, err)
 }
 
-// tally returns the totals of a limit, and what the load cannot do with it.
-func (t *traffic) tally(limit string) (sum judge.Sum, remark string) {
+// total returns the sums of a limit's customers with the largest excess of any, and what the load
+// cannot do with the limit.
+func (t *traffic) total(limit string) (total tally, remark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for who, own := range t.tallies {
+		if who.limit == limit {
+			total.Offered += own.Offered
+			total.Admitted += own.Admitted
+			total.Backup += own.Backup
+			total.Ideal += own.Ideal
+			total.excess = max(total.excess, own.excess)
+		}
+	}
 	first := t.streams[slices.IndexFunc(t.streams, func(s *stream) bool { return s.target == limit })]
 	if t.failures[limit] == "" && first.fallsShort() {
-		return t.sums[limit], "The load is too small to exhaust this limit."
+		return total, "The load is too small to exhaust this limit."
 	}
-	return t.sums[limit], t.failures[limit]
+	return total, t.failures[limit]
 }
 
-// buckets reads the buckets of the customers on every node. The heavy customer's comes first.
-func (t *traffic) buckets(s *sight) (list []bucketState) {
-	for _, d := range s.limits {
-		shown := 0
-		for _, st := range t.streams {
-			i := slices.IndexFunc(st.limits, func(own crdt.Definition) bool { return own.Name == d.Name })
-			if i < 0 || st.limits[i].Capacity == crdt.Unlimited {
-				continue
-			}
-			shown++
-			if shown > bucketsShown || shown > 1 && !hasCustomers(d) {
-				break
-			}
-			list = append(list, t.bucket(&st.limits[i], &st.customer))
-		}
+// onPlans returns the streams of a limit whose customers have a plan.
+func (t *traffic) onPlans(limit string) []*stream {
+	return slices.DeleteFunc(slices.Clone(t.streams), func(s *stream) bool { return s.target != limit || s.plan == "" })
+}
+
+// plans returns the figures of the customers of onPlans.
+func (t *traffic) plans(limit string) (list []planState) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.onPlans(limit) {
+		own := t.tallies[account{limit, s.name}]
+		list = append(list, planState{own.Admitted, own.Ideal, own.excess})
 	}
 	return list
-}
-
-func (t *traffic) bucket(d *crdt.Definition, c *customer) bucketState {
-	b := bucketState{Limit: d.Name, Key: c.bucketKey(d), Plan: c.plan, Capacity: capacityOf(d)}
-	if ideal := t.level(t.ideal, t.ideal.Cluster.Machines[0], d, b.Key); ideal != nil {
-		b.Ideal = *ideal
-	}
-	for _, m := range t.cluster.Cluster.Machines {
-		b.Levels = append(b.Levels, t.level(t.cluster, m, d, b.Key))
-	}
-	return b
-}
-
-// level returns the tokens of a bucket on a node, or nil if the node does not serve.
-func (t *traffic) level(net *local.Testnet, m *sim.Machine, d *crdt.Definition, key string) *float64 {
-	if !m.Fit() {
-		return nil
-	}
-	if d.InFlight { // it has no buckets to look at
-		var b api.Bucket
-		body, err := t.endpoint(net, m).call("GET", "/v1/buckets/"+d.Name+"/"+url.PathEscape(key), "")
-		if err != nil || json.Unmarshal(body, &b) != nil {
-			return nil
-		}
-		free := float64(b.Tokens) - b.Debt // without what a partition withholds
-		return &free
-	}
-	b, err := m.Node.Look(d.Name, key)
-	if err != nil {
-		return nil
-	}
-	level := round(float64(b.Level)/float64(crdt.Token), 10)
-	return &level
 }

@@ -30,8 +30,8 @@ func withLimits(t *testing.T, path string, story func(t *testing.T, h *hub)) {
 			t.Fatal(err)
 		}
 		defer testnet.Close()
-		h := newHub(testnet)
-		if h.traffic, err = newTraffic(testnet); err != nil {
+		h, err := newHub(testnet)
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer h.traffic.close()

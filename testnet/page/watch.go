@@ -2,7 +2,6 @@ package page
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -13,6 +12,8 @@ type watch struct {
 	since map[pair]time.Duration // of those for which it is otherwise now
 	low   map[pair]bool          // region and limit
 	last  *sight                 // nil: nothing was seen yet
+
+	destinations string // of snapshots, as they were last said
 }
 
 func newWatch() *watch {
@@ -59,7 +60,7 @@ func (w *watch) nodes(s *sight, say func(text, tone string)) {
 		was := w.last.nodes[i]
 		switch {
 		case n.Up && !was.Up:
-			say(n.Name+" is running again", good)
+			say(n.Name+" has started", note)
 		case n.Stopped && was.Up:
 			say(n.Name+" has stopped", note)
 		case !n.Up && was.Up:
@@ -97,20 +98,20 @@ func (w *watch) hearing(s *sight, r *regionSight, say func(text, tone string)) {
 	if !due {
 		return
 	}
-	lost, found := map[string][]string{}, map[string][]string{}
+	var lost, found []*nodeSight
 	for _, n := range changed {
 		key := pair{r.name, n.Name}
 		delete(w.since, key)
 		if w.deaf[key] = !w.deaf[key]; w.deaf[key] {
-			lost[n.Region] = append(lost[n.Region], n.Name)
+			lost = append(lost, n)
 		} else {
-			found[n.Region] = append(found[n.Region], n.Name)
+			found = append(found, n)
 		}
 	}
-	if names := s.collect(lost); names != "" {
+	if names := enumerate(s.names(lost)); names != "" {
 		say(fmt.Sprintf("%s cannot reach %s", r.name, names), bad)
 	}
-	if names := s.collect(found); names != "" {
+	if names := enumerate(s.names(found)); names != "" {
 		say(fmt.Sprintf("%s reaches %s again", r.name, names), good)
 	}
 }
@@ -127,19 +128,6 @@ func (r *regionSight) unreachable(node string) (deaf, known bool) {
 		}
 	}
 	return deaf && known, known
-}
-
-// collect names nodes, and where it is all of a region, the region.
-func (s *sight) collect(byRegion map[string][]string) string {
-	var names []string
-	for _, r := range s.regions {
-		if nodes := byRegion[r.name]; len(nodes) == len(r.nodes) {
-			names = append(names, r.name)
-		} else {
-			names = append(names, nodes...)
-		}
-	}
-	return enumerate(names)
 }
 
 // refill says which limits of a region have fallen, or are back.
@@ -162,25 +150,17 @@ func (w *watch) refill(s *sight, r *regionSight, say func(text, tone string)) {
 		}
 	}
 	if len(fell) > 0 {
-		say(fmt.Sprintf("refill in %s fell below 20 %%: %s", r.name, abridge(fell)), bad)
+		say(fmt.Sprintf("refill in %s fell below 20%%: %s", r.name, abridge(fell)), bad)
 	}
 	if len(back) > 0 {
 		say(fmt.Sprintf("refill in %s recovered: %s", r.name, abridge(back)), good)
 	}
 }
 
-// stores says when snapshots begin to go to Redis, and when they no longer do.
+// stores says where snapshots go, whenever that changes.
 func (w *watch) stores(s *sight, say func(text, tone string)) {
-	was, falls := w.last.falling(), s.falling()
-	if len(falls) > 0 && len(was) == 0 {
-		slices.Sort(falls)
-		say("fallback started: snapshots go to Redis on "+strings.Join(falls, ", "), bad)
-	} else if len(falls) == 0 && len(was) > 0 {
-		isUnsaved := func(n *nodeSight) bool { return n.Up && n.Cluster.Store.WritesTo != "primary" }
-		if slices.ContainsFunc(s.nodes, isUnsaved) {
-			say("Redis is failing too: snapshots reach no shared store", bad)
-		} else {
-			say("fallback ended: snapshots go to KV again", good)
-		}
+	if snapshots, used := s.snapshots(); used != "" && used != w.destinations {
+		w.destinations = used
+		say(snapshots.Text, snapshots.Tone)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -42,8 +41,6 @@ func why(s *sight) (lines []explanation) {
 			say(bad, "%s: all nodes are down.", r.name)
 		case !ok:
 			say(note, "%s: the nodes are starting and have not joined the cluster yet.", r.name)
-		case reachable == n && r.cut.how == both && s.at-r.cut.since < s.lease+s.lease/2:
-			say(note, "%s has just been cut off. Its nodes detect this after the failure-detection timeout of %v.", r.name, s.lease)
 		case reachable < n && !slices.ContainsFunc(r.up(), func(n *nodeSight) bool { return !n.Cluster.RefillPaused }):
 			say(note, "%s.", hears([]string{r.name}, reachable, n)) // paused nodes do not report their share
 		case reachable < n:
@@ -55,6 +52,8 @@ func why(s *sight) (lines []explanation) {
 		switch {
 		case n.Stopped:
 			say(note, "%s has stopped cleanly. It tells the nodes that it reaches, so they do not wait for a timeout.", n.Name)
+		case n.Failure != "":
+			say(bad, "%s has failed: %s.", n.Name, n.Failure)
 		case !n.Up && len(s.region(n.Region).up()) > 0:
 			say(bad, "%s is down.", n.Name)
 		case n.Up && n.Cluster.RefillPaused:
@@ -80,7 +79,7 @@ func hears(regions []string, reachable, members int) string {
 	if len(regions) == 1 {
 		verb = "reaches"
 	}
-	return fmt.Sprintf("%s %s %d of %d members", enumerate(regions), verb, reachable, members)
+	return fmt.Sprintf("%s %s %d of %s", enumerate(regions), verb, reachable, plural(members, "member"))
 }
 
 // sides explains the regions that miss some members, minorities first. Regions share an explanation only if all of it holds for each.
@@ -106,21 +105,4 @@ func (s *sight) sides(regions []*regionSight) []explanation {
 		}
 	}
 	return slices.Concat(byTone[bad], byTone[note])
-}
-
-// abridge is enumerate for a list that may be long.
-func abridge(names []string) string {
-	const most = 4
-	if len(names) > most+1 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return enumerate(names)
-}
-
-// enumerate joins names as people do.
-func enumerate(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }

@@ -23,6 +23,9 @@ type helloLimit struct {
 	Unit      string   `json:"unit"`
 	Unlimited bool     `json:"unlimited"`
 	Traits    []string `json:"traits"`
+
+	InFlight bool         `json:"in_flight"`
+	Plans    []helloLimit `json:"plans"` // the limit with the sizes of each plan, and with that plan's name
 }
 
 // state is everything that changes, as of one moment.
@@ -41,7 +44,31 @@ type state struct {
 	Slow    bool          `json:"slow"`
 	Flood   bool          `json:"flood"`
 	Load    float64       `json:"load"`
-	Offered float64       `json:"offered"` // takes a second
+
+	Traffic   trafficState `json:"traffic"`
+	Snapshots line         `json:"snapshots"` // where they go
+	Backlog   string       `json:"backlog"`
+}
+
+// decisions is the rates, per second, at which nodes decide. A request to a group counts for each of its limits.
+type decisions struct {
+	Allowed float64 `json:"allowed"`
+	Denied  float64 `json:"denied"`
+}
+
+type trafficState struct {
+	decisions
+	Failing  float64        `json:"failing"` // requests of the load per second that no node answers
+	Failed   uint64         `json:"failed"`  // the same, in total
+	Requests []requestCount `json:"requests"`
+}
+
+// requestCount is a series of a node's openclaw_http_requests_total.
+type requestCount struct {
+	Node   string  `json:"node"`
+	Route  string  `json:"route"` // with the method
+	Status string  `json:"status"`
+	Count  float64 `json:"count"`
 }
 
 type regionState struct {
@@ -54,8 +81,12 @@ type regionState struct {
 }
 
 type nodeState struct {
+	decisions
+	Up         bool     `json:"up"`
+	FailoverTo []string `json:"failover_to"` // the nodes that have lately answered in its place
+
 	Name      string  `json:"name"`
-	Word      string  `json:"word"` // ready, not ready, paused, starting, down
+	Word      string  `json:"word"` // ready, not ready, paused, starting, stopping, down
 	Reason    string  `json:"reason"`
 	Reachable int     `json:"reachable"`
 	Members   int     `json:"members"`
@@ -65,12 +96,18 @@ type nodeState struct {
 
 type linkState struct {
 	pair
-	Mode  string  `json:"mode"`  // of its switch
-	There bool    `json:"there"` // cut from From to To, whatever for
-	Back  bool    `json:"back"`
-	Slow  bool    `json:"slow"`
-	Delay float64 `json:"delay"` // ms, one way
-	Lag   float64 `json:"lag"`   // ms, the worse direction
+	Mode  string `json:"mode"`  // of its switch
+	There bool   `json:"there"` // cut from From to To, whatever for
+	Back  bool   `json:"back"`
+	Slow  bool   `json:"slow"`
+	linkReport
+}
+
+// linkReport is what the running nodes of two regions report about each other.
+type linkReport struct {
+	Unreachable bool     `json:"unreachable"` // at least one does not reach another
+	RTT         *float64 `json:"rtt"`         // ms, the mean; null: not measured
+	Lag         float64  `json:"lag"`         // ms, the age of the oldest change that is not acknowledged
 }
 
 type limitState struct {
@@ -81,8 +118,19 @@ type limitState struct {
 	Backup      int64      `json:"backup"`
 	MinuteTaken int64      `json:"minute_admitted"`
 	MinuteIdeal int64      `json:"minute_ideal"`
-	Overdraft   *float64   `json:"overdraft"` // tokens over the limit, the worst so far; null: not measured
+	Excess      int64      `json:"excess"` // the most tokens by which one customer was ahead of the ideal node
 	Remark      string     `json:"remark"`
+
+	DeniesAll []bool      `json:"denies_all"` // by region
+	Decisions decisions   `json:"decisions"`  // unlike the sums, with the user's requests
+	Plans     []planState `json:"plans"`      // in the order of helloLimit.Plans
+}
+
+// planState is the tokens of the simulated customer on a plan.
+type planState struct {
+	Admitted int64 `json:"admitted"`
+	Ideal    int64 `json:"ideal"`
+	Excess   int64 `json:"excess"`
 }
 
 type bucketState struct {
@@ -90,14 +138,11 @@ type bucketState struct {
 	Key      string     `json:"key"`
 	Plan     string     `json:"plan"`
 	Capacity float64    `json:"capacity"`
-	Ideal    float64    `json:"ideal"`  // tokens that one bucket would hold, had it admitted the same
+	Ideal    float64    `json:"ideal"`  // tokens on the ideal node
 	Levels   []*float64 `json:"levels"` // tokens, by node; null: it does not know the bucket, or does not run
 }
 
 type storeState struct {
-	Fault  string `json:"fault"`
-	Word   string `json:"word"`
-	Tone   string `json:"tone"`
-	Detail string `json:"detail"`
-	Active bool   `json:"-"` // snapshots go there now
+	line
+	Fault string `json:"fault"` // of its switch
 }

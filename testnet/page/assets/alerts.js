@@ -62,7 +62,7 @@ function show(s) {
   const none = s.warm ? "Nobody has been paged. Cut off a region to change that." : "Wait a few seconds: Prometheus is collecting its first data.";
   fill("incidents", s.incidents ?? none, () => or((s.incidents ?? []).map(incident), none));
   fill("failover", (s.failover ?? []).sort(), (nodes) =>
-    or(nodes.length > 0 ? [line("note", `On for ${nodes.join(", ")}: limits that have a backup bucket use it.`)] : [], "Off on every node."));
+    or(nodes.length > 0 ? [line("note", `Switched on for ${nodes.join(", ")}.`)] : [], "Switched on for no node."));
   const alerts = summarize(s.alerts ?? []), messages = s.messages ?? [];
   const message = (m) => h("li", {}, folded(m));
   fill("alerts", alerts.filter((a) => !aboutLoad.test(a.name)), (rows) => or(rows.map(alert), "None."));

@@ -1,16 +1,21 @@
 // The page of a testnet: it shows what /events says, and sends what people do to /do.
 
-import { attribute, clock, number, text } from "/page/dom.js";
+import { Header } from "./header.js";
 import { WorldMap } from "./map.js";
 import { Limits } from "./limits.js";
 import { Switches } from "./switches.js";
 import { Node } from "./node.js";
-import { Buckets, Log, Stores, Why } from "./lists.js";
+import { Buckets } from "./buckets.js";
+import { Log } from "./log.js";
+import { Stores } from "./stores.js";
+import { Traffic } from "./traffic.js";
+import { Why } from "./why.js";
 import { fold } from "./fold.js";
 import { keys } from "./keys.js";
 
 const $ = (id) => document.getElementById(id);
 
+const header = new Header(document.querySelector("header"));
 let views = []; // what shows the state
 let state = null;
 let connected = false;
@@ -26,7 +31,7 @@ async function act(command) {
     });
     if (!reply.ok) problem = (await reply.json()).detail;
   } catch {
-    problem = "The testnet is not responding. Is openclaw-testnet still running?";
+    problem = "The testnet did not respond, so the command may or may not have been applied. Is openclaw-testnet still running?";
   }
   if (problem) say(problem);
 }
@@ -52,19 +57,13 @@ function greet(hello) {
     new Switches($("switches"), hello, act),
     new Stores($("stores")),
     new Buckets($("buckets"), hello),
+    new Traffic($("traffic")),
     new Why($("why")),
     node,
     log,
-    { show: top },
+    header,
   ];
   keys($("keys"), hello, act, () => state);
-}
-
-function top(s) {
-  text($("status"), s.status.text);
-  attribute($("status"), "class", "status " + s.status.tone);
-  text($("clock"), clock(s.t));
-  text($("offered"), "· " + number(s.offered) + " requests/s");
 }
 
 const tell = (name, data) => views.forEach((v) => v[name]?.(data));
@@ -85,8 +84,7 @@ function listen() {
   });
   events.onerror = () => {
     document.body.dataset.live = "no";
-    text($("status"), connected ? "connection lost, reconnecting…" : "connecting…");
-    attribute($("status"), "class", "status note");
+    header.disconnected(connected);
     if (events.readyState === EventSource.CLOSED) setTimeout(listen, 3000); // refused: the browser alone would not try again
   };
 }

@@ -3,6 +3,8 @@
 
 import { attribute, clock, h, number, svg, text } from "/page/dom.js";
 import { compact, inView } from "./many.js";
+import { Table } from "./table.js";
+import { percent, perSecond, plural } from "./words.js";
 
 const shown = 120; // seconds
 const dashes = [[], [9, 4], [2, 3], [12, 3, 2, 3]]; // by region: colour is not the only difference
@@ -34,13 +36,18 @@ export class Limits {
     c.chart = h("div", { class: "chart", role: "img",
       "aria-label": `${limit.window ? "Remaining quota" : "Refill rate"} of ${limit.name} in each region over the last two minutes. The latest values are shown above.` });
     c.sum = { admitted: h("span"), ratio: h("b"), minute: h("b"), over: h("b"), backup: h("b") };
-    c.peak = h("span", {}, "peak overshoot: ", c.sum.over);
+    c.peak = h("span", {}, "peak excess: ", c.sum.over);
+    c.peak.title = "the most that one customer was ahead of the ideal node";
+    c.peak.hidden = limit.in_flight;
+    c.decisions = h("p", { class: "sum decisions" });
+    c.plans = new Table(["Plan", "Limit", "#Admitted", "#Ideal", ...(limit.in_flight ? [] : ["#Peak excess"])]);
     c.remark = h("p", { class: "aside" });
     tiles.hidden = c.chart.hidden = limit.unlimited || limit.capacity === 0;
     c.sums = h("p", { class: "sum" }, c.sum.admitted, h("span", {}, c.sum.ratio, " of ideal, last minute ", c.sum.minute),
-      c.peak, limit.backup ? h("span", {}, "served by backup: ", c.sum.backup) : "");
+      c.peak, limit.backup ? h("span", {}, "from backup buckets: ", c.sum.backup) : "");
     c.root = h("article", { class: "limit", "aria-label": "limit " + limit.name, "data-name": limit.name },
-      h("h3", {}, limit.name, " ", h("span", { class: "policy" }, limit.policy), h("small", {}, terms(limit)), c.hover), tiles, c.chart, c.sums, c.remark);
+      h("h3", {}, limit.name, " ", h("span", { class: "policy" }, limit.policy), h("small", {}, terms(limit)), c.hover),
+      tiles, c.chart, c.decisions, c.sums, c.plans.root, c.remark);
     return c;
   }
 
@@ -138,29 +145,32 @@ export class Limits {
       const c = this.cards[i], limit = this.hello.limits[i];
       if (c.filled && !inView(c.root)) return;
       c.filled = true;
-      now.rates.forEach((v, r) => this.tile(c.tiles[r], v, limit, s.regions[r]));
+      now.rates.forEach((v, r) => this.tile(c.tiles[r], v, limit, s.regions[r], now.denies_all[r]));
       const ratio = (a, b) => (b > 0 ? number(a / b, 3) : "–");
-      text(c.sum.admitted, `admitted ${number(now.admitted)}, ideal ${number(now.ideal)}`);
+      text(c.sum.admitted, `simulated load: admitted ${number(now.admitted)}, ideal ${number(now.ideal)}`);
       text(c.sum.ratio, ratio(now.admitted, now.ideal));
       text(c.sum.minute, ratio(now.minute_admitted, now.minute_ideal));
-      c.peak.hidden = now.overdraft === null;
+      text(c.decisions, `all traffic: ${perSecond(now.decisions.allowed)} allowed/s, ${perSecond(now.decisions.denied)} denied/s`);
+      c.plans.show((limit.plans ?? []).map((plan, p) => {
+        const { admitted, ideal, excess } = now.plans[p];
+        return [plan.name, size(plan), number(admitted), number(ideal), ...(limit.in_flight ? [] : [number(excess)])];
+      }));
       c.remark.hidden = !now.remark;
       text(c.remark, now.remark);
-      text(c.sum.over, number(now.overdraft ?? 0) + " tokens");
+      text(c.sum.over, plural(now.excess, limit.unit));
       text(c.sum.backup, number(now.backup));
     });
   }
 
-  tile(t, value, limit, region) {
-    if (limit.window && value < 0) value = 0; // a few are late
+  tile(t, value, limit, region, denies) {
     const share = value === null ? 0 : value / (full(limit) || 1);
-    const denies = limit.policy === "strict" && !limit.traits?.includes("shadow mode") && region.word === "no majority";
     const [word, tone] = denies ? ["denies all", "bad"]
       : value === null ? [region.word === "down" ? "all nodes down" : "no data", "bad"]
+      : value < 0 ? ["over the limit", "note"]
       : limit.window ? ["available", value < 1 ? "note" : "good"]
-      : share >= 0.95 ? ["", "good"] : share >= 0.2 ? ["of full rate", "note"] : ["▼ stopped", "bad"];
+      : share >= 0.95 ? ["", "good"] : share > 0 ? ["of full rate", share < 0.2 ? "bad" : "note"] : ["▼ stopped", "bad"];
     text(t.rate, figure(denies ? null : value, limit));
-    text(t.share, value === null || denies ? word : `${number(100 * share)} % ${word}`);
+    text(t.share, value === null || denies ? word : `${percent(Math.abs(share))} ${word}`);
     attribute(t.root, "class", "tile " + tone);
     attribute(t.root, "data-share", share.toFixed(4));
   }
@@ -183,14 +193,22 @@ function figure(value, limit) {
   return v >= 100000 ? compact.format(v) : number(v, v < 100 ? 1 : 0);
 }
 
+/**
+ * size describes how much a limit, or one of its plans, allows.
+ * @param {{unlimited: boolean, unit: string, capacity: number, rate: number, window: string}} limit
+ */
+function size(limit) {
+  if (limit.unlimited) return `unlimited ${limit.unit}`;
+  const capacity = plural(limit.capacity, limit.unit);
+  if (limit.window) return `${capacity} ${limit.window}`;
+  const per = period(limit), rate = Math.round(limit.rate * per.seconds * 100) / 100;
+  return `${capacity}, ${number(rate, rate % 1 ? 2 : 0)}/${per.name}`;
+}
+
 // terms describes the definition of a limit.
 function terms(limit) {
-  const per = period(limit), rate = Math.round(limit.rate * per.seconds * 100) / 100;
-  const size = `${number(limit.capacity)} ${limit.unit}`;
-  const first = limit.unlimited ? `unlimited ${limit.unit}`
-    : limit.window ? `${size} ${limit.window}, shown for one key`
-    : `${size}, ${number(rate, rate % 1 ? 2 : 0)}/${per.name}`;
-  return [first, ...(limit.traits ?? [])].join(", ");
+  const shown = limit.window && !limit.unlimited ? ["shown for one key" + (limit.plans ? " without a plan" : "")] : [];
+  return [size(limit), ...shown, ...(limit.traits ?? [])].join(", ");
 }
 
 function swatch(r) {

@@ -2,6 +2,7 @@
 
 import { attribute, h, milliseconds, number, svg, text } from "/page/dom.js";
 import { east, land, north, south, west } from "./land.js";
+import { plural } from "./words.js";
 
 // Where a region's card stands, as a share of width and height, by the first part of its name.
 const places = {
@@ -11,7 +12,7 @@ const places = {
 
 // nodeLook is what a node's state looks like, besides its word.
 const nodeLook = {
-  ready: ["●", "good"], "not ready": ["◐", "note"], paused: ["‖", "bad"], starting: ["…", "note"], down: ["✕", "bad"],
+  ready: ["●", "good"], "not ready": ["◐", "note"], paused: ["‖", "bad"], starting: ["…", "note"], stopping: ["…", "note"], down: ["✕", "bad"],
 };
 
 export class WorldMap {
@@ -136,23 +137,23 @@ export class WorldMap {
       const [look, tone] = nodeLook[n.word];
       text(sign, look);
       attribute(button, "class", "node " + tone);
-      attribute(button, "aria-label", `${n.name}: ${n.word}, reaches ${n.reachable} of ${n.members} members. Show details`);
-      attribute(button, "title", `${n.word}, reaches ${n.reachable} of ${n.members} members`);
+      const says = n.up ? `${n.word}, reaches ${n.reachable} of ${plural(n.members, "members")}` : n.word;
+      attribute(button, "aria-label", `${n.name}: ${says}. Show details`);
+      attribute(button, "title", says);
     }
     s.links.forEach((now, i) => this.showLink(this.links[i], now));
   }
 
   showLink(k, now) {
     k.mode = now.mode;
-    const cut = now.there || now.back;
-    const ways = { there: `${k.from}→${k.to}`, back: `${k.to}→${k.from}` };
-    const word = now.there && now.back ? "✕ cut off" : now.there ? "✕ " + ways.there : now.back ? "✕ " + ways.back : number(now.delay) + " ms";
-    text(k.first, word);
-    text(k.second, "lag " + milliseconds(now.lag));
-    attribute(k.chip, "class", "link" + (cut ? " cut" : now.slow ? " slow" : ""));
+    const isMeasured = now.unreachable || now.rtt !== null;
+    const says = now.unreachable ? "unreachable" : isMeasured ? `RTT ${number(now.rtt)} ms` : "no data";
+    const lag = isMeasured ? "lag " + milliseconds(now.lag) : "";
+    text(k.first, says);
+    text(k.second, lag);
+    attribute(k.chip, "class", "link" + (now.there || now.back ? " cut" : "") + (now.unreachable ? " bad" : ""));
     attribute(k.chip, "aria-pressed", now.mode !== "");
-    const says = cut ? "cut off" + (now.there && now.back ? "" : ", " + (now.there ? ways.there : ways.back)) : `${number(now.delay)} ms one way${now.slow ? ", slow and lossy" : ""}`;
-    attribute(k.chip, "aria-label", `Link ${k.from}–${k.to}: ${says}, lag ${milliseconds(now.lag)}. ${now.mode ? "Reconnect it" : "Disconnect it"}`);
+    attribute(k.chip, "aria-label", `Link ${k.from}–${k.to}: ${says}${lag && ", " + lag}. ${now.mode ? "Reconnect it" : "Disconnect it"}`);
     attribute(k.chip, "title", `${k.from}–${k.to}: ${says}. Click to ${now.mode ? "reconnect" : "disconnect"} it.`);
     for (const { way, line, sign } of k.ways) {
       attribute(line, "class", "way" + (now[way] ? " cut" : now.slow ? " slow" : ""));

@@ -14,17 +14,21 @@ export class Board {
       h("span", { class: "buttons" }, ...switches.map((x) => this.switch(label, x))));
   }
 
-  switch(label, { label: name, title, on, does, says }) {
+  switch(label, { label: name, title, on, does, says, enabled }) {
     let pressed = false;
     const words = h("span", {}, name);
     const b = h("button", { type: "button", class: "switch", title: title ?? "", "aria-pressed": false, "aria-label": `${name}, ${label}`,
       click: () => this.act(does(!pressed)) }, words);
     this.updates.push((s) => {
       pressed = on(s);
-      attribute(b, "aria-pressed", pressed);
+      b.disabled = enabled?.(s) === false;
       if (says) {
+        b.removeAttribute("aria-pressed"); // its label changes instead
+        attribute(b, "class", pressed ? "switch primary" : "switch");
         text(words, says(s));
         attribute(b, "aria-label", `${says(s)}, ${label}`);
+      } else {
+        attribute(b, "aria-pressed", pressed);
       }
     });
     return b;
@@ -43,7 +47,7 @@ export class Switches extends Board {
       this.group("Links", hello.links.map((l, i) => this.link(l, i))),
       this.group("Nodes", hello.nodes.map((n, i) => this.row(n.name, nodeSwitches(n.name, (s) => s.nodes[i])))),
       this.group("Network", [
-        this.row("WAN", [{ label: "slow and lossy", title: "3× latency and 10 % packet loss", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }]),
+        this.row("WAN", [{ label: "slow and lossy", title: "3× latency and 10% packet loss", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }]),
         this.row("scrapes", hello.regions.map((name, i) => ({
           label: `fail in ${name}`, title: `cut Prometheus off from ${name}`, on: (s) => s.regions[i].unscraped, does: (on) => ({ do: "unscraped", name, on }),
         }))),
@@ -101,10 +105,11 @@ export class Switches extends Board {
 
 // nodeSwitches are those of one node; of(state) is its state.
 export function nodeSwitches(name, of) {
-  const down = (s) => of(s).word === "down";
+  const down = (s) => !of(s).up;
+  const enabled = (s) => of(s).up;
   return [
-    { label: "kill", says: (s) => (down(s) ? "start" : "kill"), title: "kill the node as with kill -9; click again to start it", on: down, does: (on) => ({ do: "node", name, act: on ? "crash" : "start" }) },
-    { label: "restart", title: "stop the node gracefully and start it again", on: (s) => of(s).word === "starting", does: () => ({ do: "node", name, act: "restart" }) },
-    { label: "pause refill", title: "pause the refill daemon of this node", on: (s) => of(s).word === "paused", does: (on) => ({ do: "node", name, act: on ? "pause" : "resume" }) },
+    { label: "kill", says: (s) => (down(s) ? "start" : "kill"), title: "kill the node as with kill -9, or start it again", on: down, does: (on) => ({ do: "node", name, act: on ? "crash" : "start" }) },
+    { label: "restart", title: "stop the node gracefully and start it again", enabled, on: () => false, does: () => ({ do: "node", name, act: "restart" }) },
+    { label: "pause refill", title: "pause the refill daemon of this node", enabled, on: (s) => of(s).word === "paused", does: (on) => ({ do: "node", name, act: on ? "pause" : "resume" }) },
   ];
 }
