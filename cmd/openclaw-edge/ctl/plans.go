@@ -147,7 +147,7 @@ func (c *planRemoveCmd) Run(s *session) error {
 
 type planBlockCmd struct {
 	customerArg
-	Reason []string `arg:"" help:"Reason for the block. The customer sees it in every denied response."`
+	Reason []string `arg:"" help:"Reason for the block. Denied responses do not show it."`
 	For    *string  `placeholder:"DURATION" help:"End the block after this long, such as 30m, 24h or 7d."`
 	Until  *string  `placeholder:"TIME" help:"End the block at this time, such as 2030-01-31T18:00:00Z."`
 	replaceFlag
