@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"crypto/sha256"
 	"maps"
 	"net/http"
 	"sync"
@@ -72,7 +73,8 @@ func (s *API) once(next handler) handler {
 		if err != nil {
 			return 0, err
 		}
-		write, err := s.pageWrites.getOrCreate(id[0]+" "+r.Method+" "+r.URL.RequestURI(), age, time.Now())
+		name := sha256.Sum256([]byte(id[0] + " " + r.Method + " " + r.URL.RequestURI())) // bounds the memory of a record
+		write, err := s.pageWrites.getOrCreate(string(name[:]), age, time.Now())
 		if err != nil {
 			return 0, err
 		}
