@@ -151,10 +151,12 @@ const longestWindow = 3650 * 24 * time.Hour
 func (n *Limiter) AdjustAsideTokenBucket(e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
 	b := n.store.OpenAsideTokenBucket(e.Limit, clock, e.Key)
 	defer b.Close()
-	d := new(crdt.Definition)
-	if tokens < 0 && b.Bucket != nil && b.HasCells() {
+	d := &crdt.Definition{TimeOfDay: &n.clock}
+	switch l := n.Find(e.Limit); {
+	case tokens < 0 && b.Bucket != nil && b.HasCells():
 		d.Sliding = longestWindow // the former window is unknown, so let no cell expire
-		d.TimeOfDay = &n.clock
+	case tokens > 0 && l != nil && l.Policy == clock: // only the key was edited
+		d.Sliding = l.Sliding
 	}
 	adjustAside(&b, d, takenAt, tokens)
 }

@@ -478,6 +478,14 @@ func (m *Model) applyDue() {
 }
 
 func (m *Model) pay(d deferred) {
+	if to := m.chargedPart(d.Part); to.Bucket.Key != d.Bucket.Key {
+		excess := max(0, d.tokens)
+		if d.late {
+			excess = max(0, d.tokens-d.Estimate)
+		}
+		m.adjustPart(to, excess)
+		d.tokens -= excess
+	}
 	switch {
 	case m.WindowEnded(d.Part) && d.tokens < 0:
 		m.adjustPrevious(d.Part, d.tokens)

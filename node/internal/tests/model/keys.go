@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -30,7 +31,7 @@ func normalize(name, value string) string {
 		return normalize(HashedKey, strings.ToLower(value))
 	case HostKey:
 		host, _, _ := strings.Cut(strings.ToLower(value), ":")
-		if strings.ContainsAny(host, "@|") {
+		if strings.ContainsAny(host, "@|") || isNetwork(value) {
 			return ""
 		}
 		return strings.TrimSuffix(host, ".")
@@ -104,8 +105,32 @@ func (l Limit) keysFor(key string, known Keys) (keys Keys, ok bool) {
 			keys[name] = parts[i]
 		}
 	}
-	return keys, l.hasKeys(keys) && l.bucketKey(keys) == key
+	return keys, l.hasKeys(keys) && l.bucketKey(keys) == key && !slices.Contains(parts, "")
 }
+
+// rekey returns the form that a bucket's key has under the limit's current key setting, and the
+// keys of a request for it. A hash stays as it is. A key with another number of parts counts as one
+// value, which a composite key only hashes.
+func (l Limit) rekey(key string, known Keys) (string, Keys) {
+	names, parts := l.Key, strings.Split(key, "|")
+	if len(parts) != len(names) {
+		parts = []string{key}
+	}
+	if len(parts) < len(names) {
+		isClear := func(name string) bool { return name != HashedKey && name != LowerHashedKey }
+		names = slices.DeleteFunc(slices.Clone(names), isClear)
+	}
+	keys := maps.Clone(known)
+	for i, name := range names[:min(len(names), len(parts))] {
+		if name != AddressKey && !hashForm.MatchString(parts[i]) {
+			keys[name] = parts[i]
+			parts[i] = normalize(name, parts[i])
+		}
+	}
+	return strings.Join(parts, "|"), keys
+}
+
+var hashForm = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 func (l Limit) exempts(keys Keys) bool {
 	return slices.ContainsFunc(l.Exempt, func(network string) bool {

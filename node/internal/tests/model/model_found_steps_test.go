@@ -25,7 +25,11 @@ func (h history) playFound(t *testing.T, limits []model.Limit, play func(s scena
 		}
 	}
 	h.config = model.Config{Limits: limits}
-	h.generator = generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: h.nodes, config: h.config, callers: []model.Keys{{"org": "acme", "ip": "203.0.113.7"}}}
+	callers := h.generator.callers
+	if callers == nil {
+		callers = []model.Keys{{"org": "acme", "ip": "203.0.113.7"}}
+	}
+	h.generator = generator{Rand: rand.New(rand.NewPCG(0, 0)), nodes: h.nodes, config: h.config, callers: callers}
 	h.start = cmp.Or(h.start, time.Date(2027, 1, 20, 12, 0, 0, 0, time.UTC))
 	h.steps = []step{{run: func(w *world, g *generator) {
 		play(scenario{w, g, limits[0].Name, "acme"})

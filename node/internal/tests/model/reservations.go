@@ -61,6 +61,16 @@ func (p Part) own() Part {
 	return p
 }
 
+// chargedPart returns the part with the bucket that gets its usage above the estimate. As for a
+// charge, that is the key's own bucket, in the form that the present config gives the key.
+func (m *Model) chargedPart(p Part) Part {
+	p = p.own()
+	if l := m.Config.Limit(p.Bucket.Limit); l != nil && p.taken {
+		p.Bucket.Key, p.keys = l.rekey(p.Bucket.Key, p.keys)
+	}
+	return p
+}
+
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests
 // get no part, because their tokens are never refunded.
 func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
@@ -106,8 +116,8 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	usage, before := m.usageByPart(res, used)
 	for j, n := range usage {
 		p := res.Parts[j]
-		if p.Bucket.Overflow { // usage above the estimate counts as a charge does
-			m.adjustPart(p.own(), max(0, n-p.Estimate))
+		if to := m.chargedPart(p); to.Bucket != p.Bucket {
+			m.adjustPart(to, max(0, n-p.Estimate))
 			n = min(n, p.Estimate)
 		}
 		switch {
