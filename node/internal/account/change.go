@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/limiter"
 	"github.com/openclaw/edge/node/internal/plan"
 	"github.com/openclaw/edge/node/internal/plan/ledger"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // Change is a write to one customer's account. A nil field leaves the stored value unchanged. An
@@ -75,6 +76,7 @@ func (s *Service) Apply(ctx context.Context, changes []Change) (out Applied, err
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
 	}
+	s.refillPeers(ctx, changes)
 	seen := s.fetchAccounts(ctx, changes)
 	w, err := s.apply(changes, seen, &out)
 	if err != nil {
@@ -100,11 +102,7 @@ func (s *Service) apply(changes []Change, seen crdt.Stamp, out *Applied) (*write
 	replanned := make([]limiter.Customer, 0, len(updates))
 	for _, u := range updates {
 		if u.Plan != nil || u.Overrides != nil {
-			_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // u.Value may be only the hash of the stored value
-			replanned = append(replanned, limiter.Customer{Key: u.Key, Value: u.Value})
-			if value != u.Value {
-				replanned = append(replanned, limiter.Customer{Key: u.Key, Value: value})
-			}
+			replanned = s.appendCustomer(replanned, u.Key, u.Value)
 		}
 	}
 	var records, w write
@@ -119,6 +117,37 @@ func (s *Service) apply(changes []Change, seen crdt.Stamp, out *Applied) (*write
 	s.addBuckets(&w, buckets, keys)
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
+}
+
+// appendCustomer appends a customer under each value that its buckets may have.
+func (s *Service) appendCustomer(all []limiter.Customer, key, value string) []limiter.Customer {
+	all = append(all, limiter.Customer{Key: key, Value: value})
+	_, stored, _ := strings.Cut(s.Customers.Account(key, value).Name, "=") // value may be only the hash of the stored one
+	if stored != value {
+		all = append(all, limiter.Customer{Key: key, Value: stored})
+	}
+	return all
+}
+
+// refillPeers precedes a change of rates, if Replan may not find all token buckets on this node.
+func (s *Service) refillPeers(ctx context.Context, changes []Change) {
+	if s.RefillPeers == nil || !store.MayLackTokenBuckets(s.Limiter.Store()) {
+		return
+	}
+	var customers []limiter.Customer
+	for i := range changes {
+		c := &changes[i]
+		if c.Plan == nil && len(c.Overrides) == 0 && !c.Clear {
+			continue
+		}
+		values, _, _ := Entries(s, c) // Service.apply reports the error
+		for _, value := range values {
+			customers = s.appendCustomer(customers, c.Key, value)
+		}
+	}
+	if len(customers) > 0 {
+		s.RefillPeers(ctx, customers)
+	}
 }
 
 // Repeated returns the indexes of pairs of changes that refer to the same customer, possibly in

@@ -44,9 +44,10 @@ type Service struct {
 
 	// The following fields are nil if the Service runs outside a node. Writes then stay in memory.
 	Commit        durable.Commit
-	HasMajority   func(context.Context) bool               // reports whether a majority would confirm a write now
-	Fetch         func(context.Context, []ledger.Who) bool // merges the peers' accounts, and reports whether a majority has responded
-	Starting      func() bool                              // reports whether the node is running but has not caught up yet
+	HasMajority   func(context.Context) bool                // reports whether a majority would confirm a write now
+	Fetch         func(context.Context, []ledger.Who) bool  // merges the peers' accounts, and reports whether a majority has responded
+	RefillPeers   func(context.Context, []limiter.Customer) // has the peers call limiter.RecordRefill
+	Starting      func() bool                               // reports whether the node is running but has not caught up yet
 	LacksMajority func() bool
 
 	log Log // see UseLog

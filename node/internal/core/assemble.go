@@ -128,6 +128,7 @@ func (o Options) assemble(cfg config.Config, run uint32) (*Node, error) {
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit,
 		HasMajority:   n.committer.HasMajority,
 		Fetch:         n.fetchAccounts,
+		RefillPeers:   n.refillPeers,
 		Starting:      func() bool { return n.gossip.Addr() != "" && !n.life.caughtUp() },
 		LacksMajority: n.lacksMajority,
 	}
@@ -320,6 +321,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	maps.Copy(all, n.completeness.Handlers())
 	all[peerapi.MethodRelayCommit] = n.answerRelayCommit
 	all[peerapi.MethodAccounts] = n.answerAccounts
+	all[peerapi.MethodRefill] = n.answerRefill
 	all[peerapi.MethodCommit] = n.committer.Receive
 	all[peerapi.MethodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[peerapi.MethodSendsWebhooks] = n.webhooks.Answer

@@ -124,13 +124,58 @@ func (c *stepClock) mergeAt(mark int64) int64 {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.nearEnd && mark > c.shown.Load() && mark < c.refill.Load()+2*length {
-		c.shown.Store(mark)
-		if c.resumed {
-			c.anchor.Step = mark
-		}
+	if !c.nearEnd {
+		c.follow(mark)
 	}
 	return mark
+}
+
+// follow adopts a peer's step for the current window, if that is the next one. The caller must
+// hold mu.
+func (c *stepClock) follow(step int64) {
+	length := int64(c.window.Length())
+	if step != c.shown.Load()+length || step >= c.refill.Load()+2*length {
+		return
+	}
+	c.shown.Store(step)
+	if c.resumed {
+		c.anchor.Step = step
+	}
+}
+
+// Step is the reading of a short window's clock during one window.
+type Step struct {
+	Reading crdt.Instant
+	End     uint32 // of the window, in Unix seconds
+}
+
+// DoubtfulStep returns the current step of a short window if the refill clock was rounded up by so
+// much that a peer may have rounded to the step before. This node would treat that peer's takes as
+// refilled, so the peer must learn of the step before it takes anything; see FollowStep. Strict
+// limits are decided by the leader's step alone.
+func (l *Limit) DoubtfulStep() (_ Step, ok bool) {
+	c := l.step
+	if c == nil || l.Strict {
+		return Step{}, false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isCurrent := c.resumed && c.anchor.Start == c.end.Load()-int64(c.window.Length()/time.Second)
+	lead := c.anchor.Step - c.anchor.Reading
+	return Step{crdt.Instant(c.shown.Load()), uint32(c.end.Load())}, isCurrent && lead > int64(c.window.Length())-stepJitter
+}
+
+// FollowStep catches up with a peer that is one step ahead in the same window.
+func (l *Limit) FollowStep(peer Step) {
+	c := l.step
+	if c == nil || l.Strict {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if peer.End == uint32(c.end.Load()) {
+		c.follow(int64(peer.Reading))
+	}
 }
 
 // MergeAt returns the reading at which to merge a peer's bucket. mark is the reading up to which

@@ -52,6 +52,17 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 	return n.pack(max, adapted...), changed, nil
 }
 
+// RecordRefill refills the customers' token buckets up to now, because a peer that may lack them is
+// about to call Replan. Otherwise the new rate would apply from their last use on.
+func RecordRefill(n *Limiter, customers []Customer) {
+	limits, lockoutOwners := n.plannedLimits()
+	limits = slices.DeleteFunc(limits, func(l *Limit) bool { return l.Strict || lockoutOwners[l.Series] != nil })
+	n.eachBucketOf(limits, customers, func(b *store.Handle) {
+		b.Advance(&b.Limit.Definition, b.Limit.Reading())
+		b.Touch() // as in Replan
+	})
+}
+
 // plannedLimits returns the token bucket limits and the hidden lockout limits, and the configured
 // limit of each hidden one by its series. It omits caller-sized limits, which plans do not affect.
 func (n *Limiter) plannedLimits() (limits []*Limit, lockoutOwners map[uint32]*Limit) {

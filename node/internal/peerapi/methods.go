@@ -37,4 +37,5 @@ const (
 	MethodAccounts   gossip.Method = 41 // send your copies of some customers' accounts
 	MethodDiscards   gossip.Method = 43 // send the names that the file of your limits discards
 	MethodDepartures gossip.Method = 45 // say how long former members have been away
+	MethodRefill     gossip.Method = 46 // record the refill of some customers' token buckets
 )

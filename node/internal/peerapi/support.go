@@ -18,6 +18,12 @@ const DeparturesSince = 15
 // CatchUpSince is the version that introduced MethodCatchUpWith and MethodSources.
 const CatchUpSince = 15
 
+// RefillSince is the version that introduced MethodRefill.
+const RefillSince = 15
+
+// StepsSince is the version that introduced the steps of short windows in batches of buckets.
+const StepsSince = 15
+
 // Supports reports whether a member is known to have the feature that the version since introduced.
 //
 // A result of false does not prove that the member is older, because a member often appears in the

@@ -11,8 +11,8 @@ import (
 )
 
 // Collection presents the buckets to gossip and snapshots as numbered items; see
-// replica.Collection. Item 0 is the set of limits. Every other item is a bucket, identified by its
-// position in the table. The fields Owed, Joined and Cut may be nil.
+// replica.Collection. Apart from setItem, the set of limits, and stepsItem, each item is a bucket,
+// identified by its position in the table. The fields Owed, Joined and Cut may be nil.
 type Collection struct {
 	// Owed returns the amounts that the reservations in a backup have yet to refund to a bucket
 	// that is being restored.
@@ -89,6 +89,9 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 	if c.limits.Changed() {
 		ids = append(ids, setItem)
 	}
+	if c.hasStepsDue() {
+		ids = append(ids, stepsItem)
+	}
 	if !c.sender.isFlush {
 		c.rounds++
 	}
@@ -147,10 +150,15 @@ func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte
 	c.packer.Reset(set.Edition)
 	for fits := true; fits && covered < len(ids); {
 		n := 1
-		if ids[covered] != setItem {
+		switch ids[covered] {
+		case setItem:
+			if newest := c.limits.ForPeer(version); newest != nil {
+				c.packer.Set(newest)
+			}
+		case stepsItem:
+			c.addSteps(max, version)
+		default:
 			n, fits = c.addGroup(ids[covered:], max)
-		} else if newest := c.limits.ForPeer(version); newest != nil {
-			c.packer.Set(newest)
 		}
 		covered += n
 	}

@@ -75,6 +75,11 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 		return 0, false, nil // its limit was removed, or is in a set that this node has rejected
 	case l == nil, order > 0 && isLocks(l) && c.limits.Rejected() == nil: // the newer limits may have other lockouts
 		return 0, false, gossip.ErrNotYet
+	case keyOf(in) == stepKey:
+		if order == 0 {
+			l.FollowStep(stepOf(in))
+		}
+		return 0, false, nil
 	case order < 0 && s.isFromBeforeEdit(in, gen):
 		return 0, false, nil
 	case isOutdated(l, keyOf(in)):

@@ -20,10 +20,16 @@ func (s *Store) NoteLoss(l *Limit) {
 
 // noteDiscarded is NoteLoss for a bucket that is not kept, which may have no usage.
 func (s *Store) noteDiscarded(l *Limit, b *crdt.Bucket) {
+	if !isQuota(l) && !s.hasDiscarded.Load() {
+		s.hasDiscarded.Store(true)
+	}
 	if b.Used() > 0 {
 		s.NoteLoss(l)
 	}
 }
+
+// MayLackTokenBuckets reports whether peers may have token buckets for which this node had no room.
+func MayLackTokenBuckets(s *Store) bool { return s.hasDiscarded.Load() }
 
 // markLosses creates the marks for the calls of NoteLoss. The caller must hold no shard's lock.
 func (s *Store) markLosses() {

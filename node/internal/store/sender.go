@@ -36,6 +36,8 @@ type Sender struct {
 	// epoch. 0 means that they are unknown.
 	drainedAt, since time.Duration
 	isFlush          bool // the present Drain is between two rounds
+
+	stepsAt time.Duration // the drainedAt of the last look for doubtful steps
 }
 
 func (c *Collection) ownSender() *Sender { return &c.sender }

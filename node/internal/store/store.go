@@ -54,6 +54,7 @@ type table struct {
 	urgent chan struct{} // see NoteUse
 
 	hasUnmarkedLoss atomic.Bool // see NoteLoss
+	hasDiscarded    atomic.Bool // see MayLackTokenBuckets
 
 	resumedAt map[uint32]crdt.Instant // by series, the reading at the last RefillDowntime; owned by the node's tick
 	upAt      map[uint32]crdt.Instant // by series, the reading at the end of the downtime, if that was added before Begin; read-only after Begin
