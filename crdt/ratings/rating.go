@@ -3,8 +3,9 @@
 package ratings
 
 import (
-	"cmp"
+	"math/bits"
 	"slices"
+	"sort"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -80,8 +81,20 @@ func (r *Rating) Put(v Vote) (learnt bool) {
 	return true
 }
 
+// find is a binary search whose first step is to where the rater would be if hashes were evenly
+// spaced. That is nearly always within a few votes, and so saves most cache misses.
 func (r *Rating) find(rater uint64) (int, bool) {
-	return slices.BinarySearchFunc(r.votes, rater, func(v Vote, rater uint64) int { return cmp.Compare(v.Rater, rater) })
+	const near = 4
+	guess, _ := bits.Mul64(rater, uint64(len(r.votes)))
+	from, to := max(0, int(guess)-near), min(len(r.votes), int(guess)+near)
+	if from > 0 && r.votes[from].Rater > rater {
+		from = 0
+	}
+	if to < len(r.votes) && r.votes[to].Rater <= rater {
+		to = len(r.votes)
+	}
+	i := from + sort.Search(to-from, func(i int) bool { return r.votes[from+i].Rater >= rater })
+	return i, i < len(r.votes) && r.votes[i].Rater == rater
 }
 
 // count adds n to r.up or r.down, depending on the value of v. Passing the largest uint32 subtracts 1.

@@ -330,3 +330,20 @@ func unpack(batch []byte) (map[string]*Rating, error) {
 	})
 	return out, cmp.Or(wrong, err)
 }
+
+func TestFindDoesNotDependOnEvenlySpacedRaters(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		raters := rapid.SliceOfN(rapid.Uint64(), 20, 100).Draw(t, "raters") // most are near 0 or the maximum
+		var r Rating
+		var want []uint64
+		for _, rater := range raters {
+			at, has := slices.BinarySearch(want, rater)
+			if i, found := r.find(rater); i != at || found != has {
+				t.Fatalf("%d is at %d (%v), want %d (%v)", rater, i, found, at, has)
+			}
+			if r.Put(NewVote(rater, 1, 1)) {
+				want = slices.Insert(want, at, rater)
+			}
+		}
+	})
+}
