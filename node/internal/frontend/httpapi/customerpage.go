@@ -76,7 +76,7 @@ func (s *API) pageKeys(pairs []string, isTyped bool) (keys decision.Args, _ erro
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
 		if isTyped && !s.knows(name, value) {
-			keys = append(keys, splitPasted(name, strings.TrimSpace(value), s.Limiter.KeyNames())...)
+			keys = append(keys, splitPasted(s.keyFor(name, strings.TrimSpace(value)), strings.TrimSpace(value), s.Limiter.KeyNames())...)
 		} else {
 			keys = append(keys, decision.Arg{Name: name, Value: value})
 		}
@@ -92,6 +92,16 @@ func (s *API) pageKeys(pairs []string, isTyped bool) (keys decision.Args, _ erro
 		}
 	}
 	return keys, nil
+}
+
+// keyFor returns the key that the text of a field belongs to. A network can be entered in any field.
+func (s *API) keyFor(field, text string) string {
+	for _, name := range append([]string{field}, s.Limiter.KeyNames()...) {
+		if account.IsNetwork(s.accounts, name, text) {
+			return name
+		}
+	}
+	return field
 }
 
 var pastedName = regexp.MustCompile(`(?:^|,?\s+)([^\s=,]+)=`)

@@ -168,7 +168,7 @@ func (s shift) arrive(c *customer, how string) {
 func (s shift) checkPage(c *customer) {
 	s.t.Helper()
 	card := fmt.Sprintf(`[data-usage=%q]`, c.key)
-	s.Until("it shows the customer", visible("#customer")+fmt.Sprintf(` && document.querySelector("#customer-name").textContent === %q`, c.key+"="+c.shown))
+	s.Until("it shows the customer", visible("#customer")+fmt.Sprintf(` && document.querySelector("#customer-name").textContent === %q`, c.key+"="+map[string]string{"api_key": "sha256:"}[c.key]+c.shown))
 	s.Until("it shows the usage", fmt.Sprintf(`document.querySelector('%s .figures b').textContent.replaceAll(",", "") === "%d of %d used"`, card, c.used, c.total()))
 	s.Until("it shows the account", fmt.Sprintf(`%s === %t && %s === %t && %s === %t`, chromium.Says("#accounts", "Plan: pro"), c.plan != "",
 		chromium.Says("#accounts", "Override of"), c.override > 0, chromium.Says("#answer", "are blocked"), c.isBlocked))
@@ -233,7 +233,7 @@ func (s shift) play(c *customer, it change, n int, o *outage, retry string) {
 	}
 	s.checkNode()
 	s.checkPage(c)
-	s.Until("it says whether an earlier attempt had succeeded", fmt.Sprintf("%s === %t", chromium.Says("#receipt", "not done again"), wasMade))
+	s.Until("it says whether an earlier attempt had succeeded", fmt.Sprintf("%s === %t", chromium.Says("#receipt", "Nothing was changed now"), wasMade))
 }
 
 func (s shift) interrupt(c *customer, it change, n int, o *outage) {

@@ -58,7 +58,7 @@ func TestANameKeepsTheJoinersOfItsScript(t *testing.T) {
 func TestANetworkCanBeLookedUpAndBlocked(t *testing.T) {
 	d, _, _ := openDesk(t, 1, ledgerConfig)
 	for network, address := range map[string]string{"203.0.113.0/24": "203.0.113.7", "2001:db8::/48": "2001:db8:0:1::7"} {
-		d.lookUp("ip", network)
+		d.lookUp("org", network)
 		d.Until("a network has no usage", chromium.Says("#why", "not blocked as a whole")+" && !"+visible(`[data-usage], [data-action="plan"]`))
 		d.submit("block", map[string]any{"note": "abuse"})
 		d.denied("are blocked")

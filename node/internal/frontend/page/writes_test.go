@@ -96,6 +96,7 @@ func TestABlockSaysWhichNodesHaveIt(t *testing.T) {
 	d.reload()
 	d.Until("the warning outlasts a reload", visible("#unconfirmed")+" && "+chromium.Says("#unconfirmed", "Block org=globex: not confirmed. The change is in effect on eu-1,"))
 	d.inspect("unconfirmed")
+	d.Until("a node that is not ready doubts its figures", chromium.Says("#why", "This node is not ready")+" && "+chromium.Says("#history-note", "incomplete"))
 }
 
 func TestSupportUndoesATopUpAndGivesATemporaryOverride(t *testing.T) {
@@ -123,4 +124,61 @@ func TestSupportUndoesATopUpAndGivesATemporaryOverride(t *testing.T) {
 	d.Until("it has an end", chromium.Says("#accounts", "Override of burst: unlimited, until 31 Jan 2099"))
 	d.inspect("top-ups")
 	d.Quiet("400", "409")
+}
+
+func TestAConfirmedChangeEndsTheRetriesThatWouldUndoIt(t *testing.T) {
+	d, g, _ := openDesk(t, 1, supportConfig)
+	lose := func(action string, fields map[string]any) {
+		g.failWrites(afterNode(hangUp))
+		d.submit(action, fields)
+		d.Until("the response is lost", visible("#sure-refusal"))
+		g.repair()
+		d.reload()
+	}
+	abuse := map[string]any{"note": "abuse"}
+	d.lookUp("org", "acme")
+	lose("block", abuse)
+	d.submit("unblock", nil)
+	d.Until("the block cannot be retried", chromium.Says("#receipt", "Unblocked")+" && "+chromium.Says("#unconfirmed", "cannot be retried")+" && !"+visible(`[data-notice="retry"]`))
+	d.submit("block", abuse)
+	d.takeUntil(http.StatusForbidden, 0, "monthly", "org=acme")
+
+	d.lookUp("org", "globex")
+	lose("topup", amountField(100))
+	d.click(`[data-usage="monthly"] [data-action="topup"]`)
+	d.Until("a new dialog names the unconfirmed change", chromium.Says("#sure-warning", "by 100” is not confirmed"))
+	d.click(`#sure [type="button"]`)
+	d.submit("erase", map[string]any{"word": "erase "})
+	d.Until("no retry brings the customer back", chromium.Says("#receipt", "Erased")+" && !"+visible(`[data-notice="retry"]`))
+}
+
+func TestConsentCoversOnlyWhatTheDialogSaid(t *testing.T) {
+	d, _, _ := openDesk(t, 1, supportConfig)
+	d.lookUp("org", "acme")
+	for _, limit := range []string{"burst", "monthly"} {
+		d.submit("override", map[string]any{"limit": limit, "capacity": 77})
+		d.Until("it is listed", chromium.Says("#accounts", limit+": capacity 77"))
+	}
+	d.submit("override", map[string]any{"limit": "burst", "capacity": 200, "period": "1h"})
+	d.Until("a shorter one needs consent", chromium.Says("#sure .primary", "anyway"))
+	d.Do(chromedp.SendKeys(`[name="limit"]`, "m"))
+	d.click("#sure .primary")
+	d.Until("and so does that of another limit", chromium.Says("#sure-refusal", "monthly"))
+	d.click(`#sure [type="button"]`)
+
+	d.want(http.StatusOK, 0, "PUT /-/plans/org=acme?blocked=abuze&blocked_until=2099-01-31T18:00:00Z", "")
+	d.Until("the block is shown", chromium.Says("#accounts", "abuze"))
+	d.submit("block", map[string]any{"note": "abuse"})
+	d.Until("a corrected reason keeps the end", chromium.Says("#accounts", "2099, 18:00 UTC: abuse"))
+
+	d.click(`[data-action="unblock"]`)
+	d.want(http.StatusOK, 0, "PUT /-/plans/org=acme?blocked=fraud", "")
+	d.Until("a colleague's block has arrived", chromium.Says("#accounts", "fraud"))
+	d.click("#sure .primary")
+	d.Until("it is not lifted unseen", chromium.Says("#sure-refusal", "has changed")+" && "+chromium.Says("#sure-text", "fraud"))
+	d.takeUntil(http.StatusForbidden, 0, "monthly", "org=acme")
+	d.click(`#sure [type="button"]`)
+
+	d.submit("topup", map[string]any{"tokens": "1.000"})
+	d.Until("an ambiguous amount is rejected", visible(`[name="tokens"]:invalid`))
 }

@@ -5,8 +5,9 @@
 
 const saved = "openclaw-token";
 
-// session has the token, and what the node accepts it for: "operator", "reader", or "" while that is unknown. members is the size of the cluster.
-export const session = { token: sessionStorage.getItem(saved) ?? "", role: "", members: 0 };
+// session has the token, and what the node accepts it for: "operator", "reader", or "" while that is unknown. members is the size of the cluster, and
+// isReady what /readyz has said last.
+export const session = { token: sessionStorage.getItem(saved) ?? "", role: "", members: 0, isReady: true };
 
 export function setToken(token) {
   Object.assign(session, { token, role: "" });

@@ -42,7 +42,7 @@ export async function refreshBans(limits) {
   last.ended = Infinity;
   const { bans, total, error } = await read(limits, key);
   last = { ended: performance.now(), took: performance.now() - began, state };
-  text($("bans-note"), error ? "the list could not be read" : `${total ? number(total) + " in all" : "nobody"}${key && " with that key"}, as of ${timeOfDay(Date.now())}`);
+  text($("bans-note"), error ? "the list could not be read" : `${total ? number(total) + " in all" : "nobody"}${key && " with that key"}, as of ${timeOfDay(Date.now())}; blocks are not listed`);
   text($("bans-gaps"), error ? sentence(error) : total > bans.length ? `Only ${bans.length} are listed. Search for the others by key.` : "");
   $("bans-find").hidden &&= total <= bans.length;
   $("bans").hidden = !total;

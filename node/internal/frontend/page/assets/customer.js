@@ -25,13 +25,15 @@ export function showCustomer(body, config, log) {
     ...u, who: who(accounts.filter((a) => hasKey(terms.get(u.limit), a.key))), terms: terms.get(u.limit) ?? {}, writes: writes[u.limit] ?? {},
     topUps: latest_top_ups[u.limit] ?? [], previous: previous.find((p) => p.limit === u.limit), short: short.some((s) => s.limit === u.limit),
   }));
-  const strangers = unseen(accounts, rows([...limits, ...shadows]), denials, (limit, a) => hasKey(terms.get(limit), a.key));
+  const strangers = !session.isReady ? [] : unseen(accounts, rows([...limits, ...shadows]), denials, (limit, a) => hasKey(terms.get(limit), a.key));
   const [tone, answer, ...reasons] = headline(body, log, short, strangers);
   const shadowTag = (u) => (denials.some((d) => d.shadow && d.limit === u.limit && d.recent) ? "would deny" : "shadow");
-  text($("customer-name"), who(accounts));
+  const isHash = (a) => a.value.startsWith("sha256:"); // without the prefix, a pasted name could be read as a secret
+  text($("customer-name"), accounts.map((a) => (isHash(a) ? `${a.key}=${a.value}` : a.who)).join(", "));
   text($("answer"), answer);
-  text($("reasons"), reasons.filter(Boolean).join(" "));
-  attribute($("why"), "class", "line wide " + tone);
+  const doubt = !session.isReady && "This node is not ready, so it may lack some or all of the customer’s usage, top-ups and account. Check on a node that is ready.";
+  text($("reasons"), [doubt, ...reasons].filter(Boolean).join(" "));
+  attribute($("why"), "class", "line wide " + (doubt && tone !== "bad" ? "note" : tone));
   showLog(log, config.limits);
   text($("unchecked"), unchecked(listed, accounts));
   each($("accounts"), accounts, (a) => a.customer, account);

@@ -1,6 +1,6 @@
 // The denial log, on both pages. Only this log says who is denied: an empty bucket may be idle, and a request may cost more than a bucket has left.
 
-import { ask } from "./api.js";
+import { ask, session } from "./api.js";
 import { attribute, h, number, text } from "./dom.js";
 import { quantity, timeOfDay } from "./format.js";
 import { keyLink } from "./keys.js";
@@ -29,14 +29,14 @@ export const rowID = (row) => JSON.stringify([row.limit, row.key, row.reason, ro
 // urgency orders rows: current denials, earlier ones, and then those of shadow limits.
 export const urgency = (row) => (row.shadow ? 1 : row.recent ? 3 : 2);
 
-// isComplete says whether the log has every denial since log.since.
-export const isComplete = (log) => Boolean(log) && log.missing.length === 0 && !log.truncated;
+// isComplete says whether the log has every denial since log.since. A node that is not ready may not know the others yet.
+export const isComplete = (log) => Boolean(log) && session.isReady && log.missing.length === 0 && !log.truncated;
 
 // coverage says for which period the log can vouch.
 export const coverage = (log) => (isComplete(log) ? `complete since ${timeOfDay(log.since)}, on all nodes` : "incomplete");
 
 // noDenials is the sentence for a log without rows.
-export const noDenials = (log) => (isComplete(log) ? `No request has been denied since ${timeOfDay(log.since)}, when the records begin.`
+export const noDenials = (log) => (isComplete(log) ? `No request has been denied since ${timeOfDay(log.since)}. Earlier records are incomplete.`
   : "No denial is on record, but the records are incomplete.");
 
 // gaps says what the log lacks, or returns "".

@@ -12,7 +12,7 @@ import { each } from "./list.js";
 import { sentence } from "./wrong.js";
 
 /** @typedef {[name: string, value: string][]} Keys */
-/** @typedef {{keys: Keys, isTyped: boolean, hash: string, isPinned?: boolean, allTopUps?: boolean, isReadingLog?: boolean, log?: object}} Lookup */
+/** @typedef {{keys: Keys, isTyped: boolean, hash: string, isPinned?: boolean, hasFailed?: boolean, allTopUps?: boolean, isReadingLog?: boolean, log?: object}} Lookup */
 
 const $ = (id) => document.getElementById(id);
 
@@ -112,6 +112,8 @@ export async function refresh() {
   text($("lookup-error"), ok ? "" : sentence(body.detail));
   $("lookup-error").hidden = ok;
   $("customer").classList.toggle("stale", !ok);
+  if (!ok && !lookup.hasFailed && !lookup.isPinned) $("lookup-error").scrollIntoView({ block: "center" });
+  lookup.hasFailed = !ok;
   if (!ok) return;
   if (!lookup.isPinned) pin(lookup, body.accounts);
   readLog(lookup);

@@ -40,6 +40,7 @@ async function look() {
   s.isGatewayError = Boolean(s.error && failure.isForeign);
   if (!failure) {
     Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "", strict: ready.body.strict_unavailable, finding: ready.body.finding });
+    session.isReady = ready.ok;
     if (token === session.token) learn(...more);
   }
   show();

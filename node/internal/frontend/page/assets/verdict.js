@@ -15,7 +15,7 @@ export function shortfalls({ limits, chains = [] }, denials) {
 
 // unseen returns the customers of whom the node has no trace. Each row has its terms and its previous window.
 export function unseen(customers, rows, denials, hasKey) {
-  const isUsed = (u) => u.used > 0 || u.topped_up > 0 || u.locked_for_ms > 0 || u.previous?.used > 0;
+  const isUsed = (u) => u.used > 0 || u.topUps.length > 0 || u.locked_for_ms > 0 || u.previous?.used > 0;
   return customers.filter((c) => {
     const hasAccount = [c.plan, c.blocked, c.blocked_by, c.overrides, c.changed].some(Boolean);
     const own = rows.filter((u) => hasKey(u.limit, c) && u.applies !== "never");
