@@ -65,6 +65,9 @@ func (c *runCmd) measure(ctx context.Context, out io.Writer, bubble func(func())
 	for _, warning := range user.Warnings {
 		fmt.Fprintln(os.Stderr, warning)
 	}
+	if err := os.MkdirAll(c.Report, 0o755); err != nil { // before the run, which takes minutes
+		return fmt.Errorf("run: --report: %w", err)
+	}
 	fmt.Fprintf(out, "Playing faults against the limits of %s in virtual time.\n", c.Config)
 	began := time.Now()
 	report, err := cost.Measure(ctx, cost.Config{File: c.Config, Limits: user.Limits, Tune: user.Tune, Ignored: user.Ignored, Seed: c.Seed,

@@ -37,7 +37,7 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
 	b.Until("eu refills again", share("eu")+" >= 0.95")
 	b.Until("the log tells", chromium.Says("#log", "refill in eu recovered"))
-	b.Until("the nodes agree", chromium.Says("#log", "ms after the repair: every running node has all earlier usage"))
+	b.Until("the nodes agree", chromium.Says("#log", "ms after the repair: the running nodes have each other's usage"))
 	b.Until("all is well", chromium.Says("#why", "Every node reaches every other node"))
 
 	b.tidy()

@@ -116,7 +116,11 @@ func (h *hub) converged() {
 		}
 	}
 	h.agreeing = false
-	if len(h.w.Up()) > 1 {
-		h.saw(english.Sprintf("converged %d ms after the repair: every running node has all earlier usage", after.Milliseconds()), good)
+	text := english.Sprintf("converged %d ms after the repair: the running nodes have each other's usage", after.Milliseconds())
+	switch up := len(h.w.Up()); {
+	case up == len(h.machines):
+		h.saw(text, good)
+	case up > 1:
+		h.saw(text+", but may lack some from the nodes that are down", note)
 	}
 }

@@ -159,7 +159,7 @@ func TestRepairRepairsEverything(t *testing.T) {
 				t.Errorf("%s: %+v", m.Name, s)
 			}
 		}
-		if logged(h, "after the repair: every running node has all earlier usage") == 0 || logged(h, "refill in eu recovered") == 0 || h.traffic.flooding {
+		if logged(h, "after the repair: the running nodes have each other's usage") == 0 || logged(h, "refill in eu recovered") == 0 || h.traffic.flooding {
 			t.Errorf("flooding: %v, log %+v", h.traffic.flooding, h.log)
 		}
 		before := len(h.log)

@@ -10,21 +10,22 @@ import (
 )
 
 // destinations words the values of api.StoreState.WritesTo, the worst first.
-var destinations = []struct{ writesTo, words, tone string }{
-	{"none", "are not saved", bad},
-	{"local", "reach only the local disk", bad},
-	{"fallback", "fall back to Redis", note},
-	{"primary", "go to KV", good},
+var destinations = []struct{ writesTo, words, tone, risk string }{
+	{"none", "are not saved", bad, "a crash of all nodes loses recent usage"},
+	{"local", "reach only the local disk", bad, "losing the disks of all nodes loses recent usage"},
+	{"fallback", "fall back to Redis", note, "KV is brought up to date when it recovers"},
+	{"primary", "go to KV", good, ""},
 }
 
-// snapshots says where the latest snapshots of the running nodes went. The result used names these
+// snapshots says where the snapshots of the running nodes go. The result used names these
 // destinations, and is empty if no node has tried a snapshot.
 func (s *sight) snapshots() (l line, used string) {
 	byDestination := map[string][]*nodeSight{}
 	for _, n := range s.up() {
 		store := n.Cluster.Store
 		if store.WritesTo != "primary" || store.LastSnapshot != nil { // "primary" is also its initial value
-			byDestination[store.WritesTo] = append(byDestination[store.WritesTo], n)
+			to := n.writesTo()
+			byDestination[to] = append(byDestination[to], n)
 		}
 	}
 	var parts []string
@@ -48,6 +49,34 @@ func (s *sight) snapshots() (l line, used string) {
 	}
 	l.Text = "snapshots " + strings.Join(parts, ", and ")
 	return l, used
+}
+
+// storageEffect says what follows from the worst destination of snapshots, unless that is KV.
+func (s *sight) storageEffect() (effect []explanation) {
+	snapshots, used := s.snapshots()
+	for _, d := range destinations {
+		if d.risk != "" && strings.HasPrefix(used, d.writesTo) {
+			text := "The " + snapshots.Text + ". Requests are not affected, and " + d.risk + "."
+			effect = append(effect, explanation{line: line{d.tone, text}})
+		}
+	}
+	return effect
+}
+
+// writesTo returns where a node's last snapshot went, or else the next store that works, if the node
+// has since found that one failing. An idle node learns that from its reconciler.
+func (n *nodeSight) writesTo() string {
+	to := n.Cluster.Store.WritesTo
+	for i := len(destinations) - 1; i > 0; i-- {
+		if to == destinations[i].writesTo && n.findsFailing(to) {
+			to = destinations[i-1].writesTo
+		}
+	}
+	return to
+}
+
+func (n *nodeSight) findsFailing(role string) bool {
+	return slices.ContainsFunc(n.Cluster.Stores, func(store api.StoreHealth) bool { return store.Role == role && !store.Healthy })
 }
 
 // backlog says how old the snapshots are, and how much of them only Redis has.
@@ -75,7 +104,7 @@ func (s *sight) backlog() string {
 func (s *sight) health(role string) line {
 	failing := 0
 	for _, n := range s.up() {
-		if slices.ContainsFunc(n.Cluster.Stores, func(store api.StoreHealth) bool { return store.Role == role && !store.Healthy }) {
+		if n.findsFailing(role) {
 			failing++
 		}
 	}

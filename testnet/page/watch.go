@@ -161,6 +161,8 @@ func (w *watch) refill(s *sight, r *regionSight, say func(text, tone string)) {
 func (w *watch) stores(s *sight, say func(text, tone string)) {
 	if snapshots, used := s.snapshots(); used != "" && used != w.destinations {
 		w.destinations = used
-		say(snapshots.Text, snapshots.Tone)
+		if len(s.up()) >= len(w.last.up()) { // the loss of the last node that knew of a fault is no recovery
+			say(snapshots.Text, snapshots.Tone)
+		}
 	}
 }

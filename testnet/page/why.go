@@ -70,7 +70,7 @@ func why(s *sight) (lines []explanation) {
 	default:
 		say(good, "Every node reaches every other node, so all limits refill at the full rate in every region.")
 	}
-	return lines
+	return append(lines, s.storageEffect()...)
 }
 
 // hears says what regions hear.

@@ -83,7 +83,7 @@ var (
 			}
 			return l.parseNumber(w, text, "a percentage, such as 20%") / 100
 		},
-		func(x float64) string { return fmt.Sprintf("%.4g %%", 100*x) },
+		func(x float64) string { return fmt.Sprintf("%.4g%%", 100*x) },
 	}
 	plain = unit{
 		func(l *line) float64 { return l.number("a number") },

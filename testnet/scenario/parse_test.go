@@ -37,7 +37,7 @@ func TestMistakesSayWhatToWrite(t *testing.T) {
 		{"of disconnect eu expect", "of crash expect", `test.txt:7:14: no step begins with "crash"; use the first words of one of the steps: disconnect eu from *, reconnect all`},
 		{"< 20%", "< 20", `"20"; expected a percentage, such as 20%`},
 		{"< 20%", "under 20%", `"under" is unknown here; expected one of <, <=, =, >, >=, between`},
-		{"< 20%", "between 20% and 10%", `the lower number must come first; use between 10 % and 20 %`},
+		{"< 20%", "between 20% and 10%", `the lower number must come first; use between 10% and 20%`},
 		{"refill eu", "refil eu", `"refil" is unknown here; expected one of refill,`},
 		{"expect laws", "expect lawsuits", `test.txt:9:8: "lawsuits" is unknown here; expected one of admitted/ideal,`},
 		{"of reconnect", "of", `unexpected end of line; expected "reconnect"`},

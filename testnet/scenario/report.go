@@ -81,7 +81,7 @@ func (r *Result) Tiles() []Tile {
 		{"partition visible in metrics after", slowest(shown)},
 		{"refill recovered after", slowest(back)},
 		{"converged after", slowest(agreed)},
-		{"total refill of all sides, worst 5 s", fmt.Sprintf("%.2f %%", 100*r.Verdict.Growth)},
+		{"total refill of all sides, worst 5 s", fmt.Sprintf("%.2f%%", 100*r.Verdict.Growth)},
 	}
 }
 

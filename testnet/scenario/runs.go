@@ -69,7 +69,7 @@ func (e *Expect) converged(r *Result) Finding {
 func lawful(r *Result) Finding {
 	v := r.Verdict
 	if len(v.Breaches) == 0 {
-		return Finding{OK: true, Measured: fmt.Sprintf("all invariants hold, checked %v after the load ended. Overshoot: %.0f %% of the allowed bound. Total refill of all sides: at most %.2f %% of the full rate",
+		return Finding{OK: true, Measured: fmt.Sprintf("all invariants hold, checked %v after the load ended. Overshoot: %.0f%% of the allowed bound. Total refill of all sides: at most %.2f%% of the full rate",
 			r.Settled.Round(time.Millisecond), 100*v.Overdraft, 100*v.Growth)}
 	}
 	var said []string

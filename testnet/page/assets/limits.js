@@ -166,7 +166,7 @@ export class Limits {
     const share = value === null ? 0 : value / (full(limit) || 1);
     const [word, tone] = denies ? ["denies all", "bad"]
       : value === null ? [region.word === "down" ? "all nodes down" : "no data", "bad"]
-      : value < 0 ? ["over the limit", "note"]
+      : value < 0 ? ["left, in debt", "note"]
       : limit.window ? ["available", value < 1 ? "note" : "good"]
       : share >= 0.95 ? ["", "good"] : share > 0 ? ["of full rate", share < 0.2 ? "bad" : "note"] : ["▼ stopped", "bad"];
     text(t.rate, figure(denies ? null : value, limit));

@@ -148,7 +148,7 @@ export class WorldMap {
     k.mode = now.mode;
     const isMeasured = now.unreachable || now.rtt !== null;
     const says = now.unreachable ? "unreachable" : isMeasured ? `RTT ${number(now.rtt)} ms` : "no data";
-    const lag = isMeasured ? "lag " + milliseconds(now.lag) : "";
+    const lag = isMeasured && !now.unreachable ? "lag " + milliseconds(now.lag) : "";
     text(k.first, says);
     text(k.second, lag);
     attribute(k.chip, "class", "link" + (now.there || now.back ? " cut" : "") + (now.unreachable ? " bad" : ""));

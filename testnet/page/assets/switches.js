@@ -18,7 +18,7 @@ export class Board {
     let pressed = false;
     const words = h("span", {}, name);
     const b = h("button", { type: "button", class: "switch", title: title ?? "", "aria-pressed": false, "aria-label": `${name}, ${label}`,
-      click: () => this.act(does(!pressed)) }, words);
+      click: (e) => e.detail < 2 && this.act(does(!pressed)) }, words);
     this.updates.push((s) => {
       pressed = on(s);
       b.disabled = enabled?.(s) === false;

@@ -40,9 +40,12 @@ func (r *Report) recommend(ctx context.Context, cfg Config) error {
 		if !a.improved(before, after) {
 			continue
 		}
+		loss := "still lost no request to these limits"
+		if before.cutOff.denied+after.cutOff.denied > 0 {
+			loss = fmt.Sprintf("lost %s of all requests to these limits, instead of %s", percent(after.cutOff.deniedShare()), percent(before.cutOff.deniedShare()))
+		}
 		r.Recommended = &recommendation{a, fmt.Sprintf(
-			"In a second run with this change, the cut-off region lost %s of the requests to these limits, in all plans, instead of %s. A heavy user got up to %.1f times its limit instead of %.1f.",
-			percent(after.cutOff.deniedShare()), percent(before.cutOff.deniedShare()), after.overuse, before.overuse)}
+			"In a second run with this change, the cut-off region %s. A heavy user got up to %.1f times its limit instead of %.1f.", loss, after.overuse, before.overuse)}
 		r.Advice = slices.Delete(r.Advice, i, i+1)
 		break
 	}

@@ -146,6 +146,8 @@ func (r *Row) ExcessText(unit string) string {
 		return "none"
 	case r.ExcessFor == 0:
 		return amount(r.Excess, unit) + ", no worse than healthy"
+	case !r.exceeds: // whether replication lets one request more through is a matter of chance
+		return amount(r.Excess, unit) + ", at most one request"
 	case r.Unpaid:
 		return english.Sprintf("%s, for %d s and still at the end", amount(r.Excess, unit), r.ExcessFor)
 	}

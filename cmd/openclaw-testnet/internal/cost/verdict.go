@@ -100,6 +100,9 @@ func (r *Report) Verdict() Verdict {
 			limits = quotedList(denying)
 		}
 		v.Headline = fmt.Sprintf("In a partition of %s, customers are wrongly denied by %s", elapsed(r.duration), limits)
+		if shadows := r.limitsWhere(func(s *Section) bool { return s.row(partition).Denied > 0 && s.target.limit.Shadow }); shadows != nil {
+			v.Headline += ", once you remove shadow from " + quotedList(shadows)
+		}
 	}
 	var named []string
 	for _, plans := range r.ByLimit() {
@@ -124,13 +127,16 @@ func (r *Report) Verdict() Verdict {
 	note("Later quotas do not pay for what the partition withholds from %s, so customers keep their credits.", func(s *Section) bool {
 		return s.row(partition).Denied > 0 && s.target.limit.Then != ""
 	})
-	note("A longer partition, or one in which a window ends, can cause denials by %s.", func(s *Section) bool {
+	note("A longer partition, or one at another time, can cause denials by %s.", func(s *Section) bool {
 		starves := !s.target.uses(crdt.Open) && s.target.limit.Window != crdt.Lifetime
 		return starves && !slices.Contains(denying, s.target.name)
 	})
 	note("With the present config, a heavy user who calls all regions gets at least 1.5 times the limit from %s.", func(s *Section) bool {
 		return s.row(partition).exceeds && s.row(partition).overuse >= 1.5
 	})
+	if s := slices.MinFunc(r.Sections, byExcess); s.row(partition).exceeds && !s.target.group && !slices.Contains(named, s.target.name) {
+		v.Notes = append(v.Notes, fmt.Sprintf("The largest excess is %s of %s.", amount(s.row(partition).Excess, s.Unit), s.Name))
+	}
 	note("Even the healthy cluster denies some customers of %s.", func(s *Section) bool { return s.row(noFault).Denied > 0 })
 	note("The figures of %s are those after you remove shadow.", func(s *Section) bool { return s.target.limit.Shadow })
 	v.Notes = append(v.Notes, r.otherFaults())
