@@ -278,7 +278,8 @@ func closeObjects(t *testing.T, text []byte) []byte {
 // find matches a request to a path of the document, segment by segment.
 func find(t *testing.T, doc *openapi3.T, req *http.Request) *openapi3filter.RequestValidationInput {
 	segments := strings.Split(req.URL.Path, "/")
-	for path, item := range doc.Paths.Map() {
+	for _, path := range doc.Paths.InMatchingOrder() { // a fixed path precedes a template that matches it
+		item := doc.Paths.Value(path)
 		params, pattern := map[string]string{}, strings.Split(path, "/")
 		matches := len(pattern) == len(segments)
 		for i := 0; matches && i < len(pattern); i++ {
