@@ -156,8 +156,9 @@ func (t *Testnet) Reload(via string, limits []crdt.Definition) error {
 	return t.Cluster.Reload(m, limits)
 }
 
-// portWait is how long a starting node waits for a port that another program holds.
-const portWait = 2 * time.Second
+// portWait is how long a starting node waits for a port that another program holds. The testnet
+// stands still meanwhile.
+const portWait = 100 * time.Millisecond
 
 // setPorts gives a node the ports that it had, so that callers and Prometheus find it again after a
 // restart. It fails if another program has taken one.
