@@ -214,7 +214,7 @@ func TestLoadingNodeStartsNoLockoutOrBan(t *testing.T) {
 func TestRequiringReadinessAllocatesNothing(t *testing.T) {
 	n, at := fixture.Start(t, fixture.WithFile(t, fixture.WithTokens(t), "limits: [{name: api, capacity: 5, refill_rate: 1}]"), New)
 	heldNode{n, t, config.Addresses{HTTP: at.HTTPAddr}}.expect("POST /v1/take/api/a", "X-RateLimit-Require-Ready:1", "200 OK")
-	if got := testing.AllocsPerRun(10_000, func() { n.State() }); got != 0 {
+	if got := fixture.Allocations(func() { n.State() }); got != 0 {
 		t.Errorf("%v allocations", got)
 	}
 }

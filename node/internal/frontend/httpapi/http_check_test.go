@@ -237,11 +237,7 @@ func TestACheckAllocatesNoMoreThanATake(t *testing.T) {
 			r.Header.Add(headers[i], headers[i+1])
 		}
 		w := &discard{h: http.Header{}}
-		least := 1e9
-		for range 100 { // with the race detector, a sync.Pool drops items at random
-			least = min(least, testing.AllocsPerRun(1, func() { s.ServeHTTP(w, r) }))
-		}
-		return least
+		return fixture.Allocations(func() { s.ServeHTTP(w, r) })
 	}
 	take := allocations("POST", "/v1/take/user/alice")
 	for limit, headers := range map[string][]string{

@@ -48,7 +48,7 @@ func chainAndGroup(t testing.TB, quotas int, hasPlan bool) (chain, group func())
 func TestTakeFromTheFirstQuotaOfAChainAllocatesNothing(t *testing.T) {
 	for _, hasPlan := range []bool{false, true} {
 		chain, _ := chainAndGroup(t, crdt.MaxChain, hasPlan)
-		if allocs := testing.AllocsPerRun(10000, chain); allocs > 0 {
+		if allocs := fixture.Allocations(chain); allocs > 0 {
 			t.Errorf("plan %v: %v allocations", hasPlan, allocs)
 		}
 	}

@@ -262,7 +262,7 @@ plans: {pro: {plain: 2000000}}`))
 		t.Fatal(err)
 	}
 	for _, name := range []string{"plain", "address", "tokens"} {
-		got := testing.AllocsPerRun(100, func() {
+		got := fixture.Allocations(func() {
 			d, err := n.Take(name, "192.0.2.1", 1)
 			res, err2 := n.Decide(node.Request{Limit: name, Key: "192.0.2.1", Cost: 1})
 			if !d.Allowed || !res.Allowed {
