@@ -24,3 +24,15 @@ func TestFieldsOfOtherRateLimitersGetAHint(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheFirstUnknownLimitsGetASuggestion(t *testing.T) {
+	text := "limits: [{name: orders, capacity: 1, refill_rate: 1}]\ngroups:\n"
+	for i := range 100 {
+		text += fmt.Sprintf("  g%d: [order]\n", i)
+	}
+	_, _, err := Parse("edge.yaml", []byte(text))
+	problems, suggestions := strings.Count(fmt.Sprint(err), "unknown limit"), strings.Count(fmt.Sprint(err), "did you mean orders?")
+	if problems != 100 || suggestions != 20 {
+		t.Errorf("got %d problems and %d suggestions, want 100 and 20", problems, suggestions)
+	}
+}

@@ -187,13 +187,20 @@ func (r *reader) rate(rate at[crdt.Rate], capacity crdt.Milli, path string) crdt
 	return rate.value
 }
 
+// maxSuggestions is the number of problems after which an unknown limit gets no suggestion. Each
+// one compares the name with those of all limits.
+const maxSuggestions = 20
+
 // refer checks a name that a setting refers to.
 func (r *reader) refer(a at[string], pos position, path string, known []string) {
 	switch {
-	case len(r.problems) >= maxProblems: // it would not be told, and looking for what was meant takes long
+	case len(r.problems) >= maxProblems: // it would not be told
 	case !a.set:
 		r.fail(pos, "%s: missing; set it to the name of a limit", path)
 	case a.good && !slices.Contains(known, a.value):
+		if len(r.problems) >= maxSuggestions {
+			known = nil
+		}
 		r.fail(a.pos, "%s: unknown limit %q; %s", path, a.value, api.DidYouMean(a.value, known, "use a name that is defined under limits"))
 	}
 }
