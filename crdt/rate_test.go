@@ -148,3 +148,12 @@ func TestTimeIsTheShortest(t *testing.T) {
 		t.Errorf("no rate: %v", d)
 	}
 }
+
+func TestARateInWholeTokens(t *testing.T) {
+	for text, want := range map[string]string{"10": "10", "0.5": "30/m", "30/h": "30/h", "60/h": "1/m", "3/d": "3/d", "1/7s": "1/7s"} {
+		rate, err := ParseRate(text)
+		if got := rate.InWholeTokens(); err != nil || got != want {
+			t.Errorf("%s: got %s, %v; want %s", text, got, err, want)
+		}
+	}
+}

@@ -50,7 +50,12 @@ var shownSettings = []struct {
 	{"type", displayedKind},
 	{"key", func(d *crdt.Definition) string { return d.Key }},
 	{"capacity", capacityOf},
-	{"refill_rate", func(d *crdt.Definition) string { return ifSet(cmp.Or(d.MaxRate, d.Rate)) }},
+	{"refill_rate", func(d *crdt.Definition) string {
+		if rate := cmp.Or(d.MaxRate, d.Rate); rate != (crdt.Rate{}) {
+			return rate.InWholeTokens()
+		}
+		return ""
+	}},
 	{"window", anyWindowOf},
 	{"counts", func(d *crdt.Definition) string { return cmp.Or(d.Amount, "requests") }},
 	{"on_partition", func(d *crdt.Definition) string { return d.Policy.String() }},
