@@ -42,3 +42,14 @@ func FuzzRefill(f *testing.F) {
 		}
 	})
 }
+
+func FuzzDecodeRefill(f *testing.F) {
+	f.Add(encodeRefill([]limiter.Customer{{Key: "org", Value: "acme"}, {Key: "ip"}})[0])
+	f.Add([]byte{0, 1, 'k', 0, 9, 'v'})
+	f.Fuzz(func(t *testing.T, request []byte) {
+		customers, ok := decodeRefill(request)
+		if again := slices.Concat(encodeRefill(customers)...); ok && !slices.Equal(again, request) {
+			t.Errorf("%q decodes to %v, which encodes to %q", request, customers, again)
+		}
+	})
+}
