@@ -42,6 +42,9 @@ type Gate struct {
 // Accepts reports whether an Authorization header is enough for who, wherever the request comes from.
 // It counts the request for the token that it needed.
 func (g *Gate) Accepts(who Who, authorization string) bool {
+	if authorization == "" {
+		return who <= g.Free
+	}
 	token := bearer(authorization)
 	return who <= g.Free || who < Operator && g.clients.accepts(token) || g.operators.accepts(token) || who == Reads && g.readers.accepts(token)
 }

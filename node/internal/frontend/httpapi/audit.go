@@ -21,7 +21,7 @@ import (
 // callerOf describes the sender of a request for the audit log.
 func (s *API) callerOf(r *http.Request) *audit.Caller {
 	c := &audit.Caller{
-		Log: s.Audit, Via: "http", Credential: s.Gate.Credential(r.Header.Get("Authorization")),
+		Log: s.Audit, Via: "http", Credential: s.Gate.Credential(authorizationOf(r)),
 		Peer: r.RemoteAddr, Actor: r.Header.Get(api.HeaderActor),
 	}
 	if decoded, err := url.PathUnescape(c.Actor); err == nil { // not every client can send UTF-8 in a header

@@ -106,7 +106,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 	if takes && slices.Contains(r.Header[amountsHeader], "optional") {
 		c.req.Missing = decision.MissingIsZero
 	}
-	c.req.Anonymous = takes && c.req.IdempotencyKey != "" && s.Gate.Credential(r.Header.Get("Authorization")) == "none"
+	c.req.Anonymous = takes && c.req.IdempotencyKey != "" && s.Gate.Credential(authorizationOf(r)) == "none"
 	err := do(&s.decisions, &c.req, &c.res)
 	if err == nil {
 		if header != "" || c.res.Key == decision.KeyIgnored {

@@ -65,7 +65,7 @@ const proxyAuthorization = "X-Ratelimit-Authorization"
 // token counts without api.require_token as well, so that proxies can start to send it before the
 // nodes require it.
 func (s *API) checked(r *http.Request) (checked caller.Request, hasToken bool) {
-	authorization := r.Header.Get("Authorization")
+	authorization := authorizationOf(r)
 	hasToken = s.Gate.IsAPIToken(authorization)
 	mayHaveOtherToken := s.Gate.Free < access.Open || r.Header[forwarded.ClientAuthorization] != nil
 	if hasToken || mayHaveOtherToken && s.Gate.Credential(authorization) != "none" {

@@ -88,7 +88,7 @@ func (s *API) rejectWebPage(at *route, r *http.Request) error {
 		isRebound := r.Header["Origin"] != nil && netset.IsLoopback(s.Address) && !netset.IsLoopback(r.Host)
 		isForeign = isRebound || isCrossOrigin(r)
 	}
-	if isForeign && s.Gate.Credential(r.Header.Get("Authorization")) == "none" {
+	if isForeign && s.Gate.Credential(authorizationOf(r)) == "none" {
 		return errWebPage
 	}
 	return nil

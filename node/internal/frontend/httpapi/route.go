@@ -222,10 +222,11 @@ func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) 
 	if who <= s.Gate.Free {
 		return nil
 	}
-	if header := r.Header["Authorization"]; len(header) > 0 && s.Gate.Accepts(who, header[0]) {
+	authorization := authorizationOf(r)
+	if s.Gate.Accepts(who, authorization) {
 		return nil
 	}
-	no := s.Gate.Ask(who, s.isLocal(r), r.Header.Get("Authorization"), r.RemoteAddr)
+	no := s.Gate.Ask(who, s.isLocal(r), authorization, r.RemoteAddr)
 	if no == nil {
 		return nil
 	}
@@ -236,6 +237,14 @@ func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) 
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
 	return no
+}
+
+// authorizationOf returns the header Authorization. Header.Get would check the name's spelling each time.
+func authorizationOf(r *http.Request) string {
+	if values := r.Header["Authorization"]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }
 
 // count counts a request; m is nil if the route does not answer to its method.

@@ -162,7 +162,7 @@ func (v *vote) address() (_ netip.Addr, isVisitor bool) {
 }
 
 func (v *vote) credential() string {
-	authorization := v.r.Header.Get("Authorization")
+	authorization := authorizationOf(v.r)
 	if authorization == "" {
 		return "none"
 	}
