@@ -36,3 +36,15 @@ func TestOnlyTheFirstUnknownLimitsGetASuggestion(t *testing.T) {
 		t.Errorf("got %d problems and %d suggestions, want 100 and 20", problems, suggestions)
 	}
 }
+
+func TestASyntaxErrorNamesTheBracketThatIsNotClosed(t *testing.T) {
+	const rest = "  - {name: b, capacity: 1, refill_rate: 1}\nratings: {limit: b}\npersist:\n  redis: {url: redis://:${PASSWORD}@redis.example}\n"
+	_, _, err := Parse("edge.yaml", []byte("limits:\n  - {name: a, capacity: 1, refill_rate: 1, backup: {capacity: 1, refill_rate: 1}\n"+rest))
+	if !strings.HasSuffix(fmt.Sprint(err), "; the { in line 2 is not closed") {
+		t.Errorf("without a brace: %v", err)
+	}
+	_, _, err = Parse("edge.yaml", []byte("{\n  cluster: @shop,\n  limits: []\n}\n"))
+	if text := fmt.Sprint(err); !strings.Contains(text, "invalid YAML") || strings.Contains(text, "not closed") {
+		t.Errorf("with all braces: %v", err)
+	}
+}

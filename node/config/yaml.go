@@ -116,7 +116,7 @@ func (r *reader) read(text []byte, v any) {
 		var e yaml.Error
 		if errors.As(err, &e) {
 			pos := positionOf(e.GetToken())
-			r.fail(pos, "invalid YAML: %s%s", strings.ReplaceAll(e.GetMessage(), "character '\t' that cannot start any token", "a tab"), syntaxHelp(text, pos.line))
+			r.fail(pos, "invalid YAML: %s%s", strings.ReplaceAll(e.GetMessage(), "character '\t' that cannot start any token", "a tab"), cmp.Or(syntaxHelp(text, pos.line), bracketHelp(tokens, pos.line)))
 		} else {
 			r.fail(position{1, 1}, "invalid YAML: %v", err)
 		}
@@ -154,6 +154,24 @@ func syntaxHelp(text []byte, line int) string {
 		return "; separate the field from its value with a colon and a space"
 	}
 	return ""
+}
+
+// bracketHelp names a bracket before a line that is never closed. The parser reads on as if it were
+// inside that bracket, and can fail much later.
+func bracketHelp(tokens token.Tokens, line int) string {
+	var open token.Tokens
+	for _, t := range tokens {
+		switch {
+		case t.Type == token.MappingStartType || t.Type == token.SequenceStartType:
+			open = append(open, t)
+		case len(open) > 0 && (t.Type == token.MappingEndType || t.Type == token.SequenceEndType):
+			open = open[:len(open)-1]
+		}
+	}
+	if len(open) == 0 || open[0].Position.Line >= line {
+		return ""
+	}
+	return fmt.Sprintf("; the %s in line %d is not closed", open[0].Value, open[0].Position.Line)
 }
 
 func (r *reader) value(n ast.Node, v reflect.Value, path string) {
