@@ -171,8 +171,11 @@ func (s *Service) argNames(req *Request, names []string) []string {
 // Unknown arguments are rejected, because ignoring a misspelled cost would let too much traffic
 // through.
 func (s *Service) Parse(req *Request, args Args) (err error) {
+	if s.set(req); len(args) == 0 {
+		return nil
+	}
 	limits := s.Limits(req)
-	if len(args) == 0 || limits == nil { // Do reports an unknown limit, which is the more useful error
+	if limits == nil { // Do reports an unknown limit, which is the more useful error
 		return nil
 	}
 	if err := args.Only("parameter", s.ArgNames(req)); err != nil {

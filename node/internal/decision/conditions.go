@@ -19,10 +19,15 @@ func (req *Request) hasConditions(l *limiter.Limit) bool {
 	return l.Rule != nil && req.Attributes != nil
 }
 
+// maySelect reports whether some of the limits may not apply to the request.
+func (req *Request) maySelect(limits []*limiter.Limit) bool {
+	return req.Preflight || slices.ContainsFunc(limits, req.hasConditions)
+}
+
 // applying returns the limits whose conditions select the request. The result may use the slice
 // room as its storage.
 func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
-	if !req.Preflight && !slices.ContainsFunc(limits, req.hasConditions) {
+	if !req.maySelect(limits) {
 		return limits
 	}
 	subject := match.Request{Attributes: req.Attributes}

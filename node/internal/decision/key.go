@@ -112,7 +112,7 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	}
 	// Some limits may be skipped, so leave it to namedKey to report the missing keys of those that
 	// apply.
-	if req.Preflight || slices.ContainsFunc(limits, req.hasConditions) {
+	if req.maySelect(limits) {
 		return nil
 	}
 	for _, name := range needed {

@@ -56,7 +56,9 @@ func (r *Result) Asks() []limiter.Ask {
 
 // reset clears the result, and makes room for n asks. It keeps the allocated memory.
 func (r *Result) reset(n int) {
-	*r = Result{n: n, many: r.many, keys: r.keys[:0]}
+	many, keys := r.many, r.keys[:0]
+	*r = Result{} // a literal with values would be built elsewhere, and copied
+	r.n, r.many, r.keys = n, many, keys
 	if n > 1 {
 		r.many = slices.Grow(r.many[:0], n)[:n]
 		clear(r.many)
@@ -89,7 +91,7 @@ func JoinInto(all *Result, parts []Result) {
 		rest = rest[copy(rest, p.Asks()):]
 		all.set = cmp.Or(all.set, p.set)
 		allowed = allowed && (p.Allowed || p.n == 0)
-		if all.Customer == "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
+		if all.Customer == "" && p.Customer != "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
 			all.Customer = p.Customer
 		}
 	}

@@ -1,7 +1,6 @@
 package decision
 
 import (
-	"slices"
 
 	"github.com/openclaw/edge/node/internal/limiter"
 )
@@ -36,7 +35,13 @@ func (s *Service) TakeEach(parts []Result) {
 
 // HasStrict reports whether one of the limits is strict.
 func (r *Result) HasStrict() bool {
-	return slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict })
+	asks := r.Asks()
+	for i := range asks { // slices.ContainsFunc would copy each
+		if asks[i].Limit.Strict || asks[i].Chain.ReachesStrict {
+			return true
+		}
+	}
+	return false
 }
 
 // CreditAll executes prepared credits as one operation. req is any of them: they must have the same

@@ -133,9 +133,11 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	if err != nil {
 		return err
 	}
-	var selected [crdt.MaxGroupSize]*limiter.Limit
 	named := len(limits)
-	limits = req.applying(limits, selected[:0])
+	if req.maySelect(limits) { // most requests need not clear this array
+		var selected [crdt.MaxGroupSize]*limiter.Limit
+		limits = req.applying(limits, selected[:0])
+	}
 	res.reset(len(limits))
 	res.set = req.Set
 	res.skipped = named - len(limits)

@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/decision/headers"
-	"github.com/openclaw/edge/node/internal/limiter"
 )
 
 // maxTakes is how many takes one batch may hold.
@@ -65,9 +64,11 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		}
 		return s.writeBatch(w, &all, results), nil
 	}
-	if i := slices.IndexFunc(results, isMistaken); i >= 0 {
-		all := s.decisions.TakeAll(results[i : i+1])
-		return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
+	for i := range results {
+		if isMistaken(&results[i]) {
+			all := s.decisions.TakeAll(results[i : i+1])
+			return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
+		}
 	}
 	s.decisions.TakeEach(results)
 	decision.JoinInto(&in.all, results)
@@ -82,7 +83,8 @@ func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request, in *batch) ([
 	in.results = slices.Grow(in.results, len(in.Takes))[:len(in.Takes)]
 	set, limits := s.Limiter.InForce(), 0
 	for i := range in.Takes {
-		in.req = decision.Request{Set: set}
+		in.req = decision.Request{}
+		in.req.Set = set
 		err := s.parseInBatch(&in.req, &in.Takes[i])
 		if err == nil {
 			err = s.decisions.Prepare(&in.req, &in.results[i])
@@ -100,10 +102,14 @@ func (s *API) prepareBatch(w http.ResponseWriter, r *http.Request, in *batch) ([
 
 // isMistaken tells whether a prepared take costs too much through the caller's fault, and not because the customer has a small plan. That
 // rejects even a batch that is not atomic. Other denials affect only their own take.
-func isMistaken(res decision.Result) bool {
-	return res.Customer == "" && slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool {
-		return a.TooLarge && !a.Limit.Shadow && a.Cost > a.Limit.Default().Capacity.Whole()
-	})
+func isMistaken(res *decision.Result) bool {
+	asks := res.Asks()
+	for i := range asks {
+		if a := &asks[i]; a.TooLarge && !a.Limit.Shadow && a.Cost > a.Limit.Default().Capacity.Whole() {
+			return res.Customer == ""
+		}
+	}
+	return false
 }
 
 // readWithin is how long a client may take to read the answer to a batch.
@@ -205,7 +211,11 @@ func (t *batchTake) readKeys(in *jsontext.Decoder) error {
 
 // set stores any member but an object of keys.
 func (t *batchTake) set(name string, raw jsontext.Value, likely string) (err error) {
-	switch lower := strings.ToLower(name); {
+	lower := name
+	if name != "limit" && name != "key" {
+		lower = strings.ToLower(name)
+	}
+	switch {
 	case lower != "limit" && lower != "key" && lower != "keys":
 		f := jsonFieldOf(name, raw)
 		t.invalid = cmp.Or(t.invalid, unreadable(f.invalid, badBody))

@@ -121,26 +121,32 @@ func eachJSONField(body []byte, visit func(field) error) error {
 // must read its value.
 func eachMember(in *jsontext.Decoder, visit func(name string) error) error {
 	_, err := in.ReadToken()
-	for err == nil {
-		var name jsontext.Token
-		name, err = in.ReadToken()
-		if err != nil || name.Kind() == '}' {
-			break
+	for err == nil && in.PeekKind() != '}' {
+		var name jsontext.Value
+		if name, err = in.ReadValue(); err == nil {
+			err = visit(memberName(name))
 		}
-		err = visit(memberName(name))
+	}
+	if err == nil {
+		_, err = in.ReadToken()
 	}
 	return err
 }
 
 // memberName returns the text of a name. It allocates nothing for the most frequent ones.
-func memberName(name jsontext.Token) string {
-	text := name.String()
-	for _, frequent := range [...]string{"limit", "key", "cost", "keys"} {
-		if text == frequent {
-			return frequent
-		}
+func memberName(name jsontext.Value) string {
+	switch string(name) {
+	case `"limit"`:
+		return "limit"
+	case `"key"`:
+		return "key"
+	case `"keys"`:
+		return "keys"
+	case `"cost"`:
+		return "cost"
 	}
-	return name.String() // not text, which can then stay on the stack
+	text, _ := readWord(name)
+	return text
 }
 
 // readWord returns the text of a JSON string or number.
