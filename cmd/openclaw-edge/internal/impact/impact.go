@@ -141,10 +141,11 @@ func rateOf(d *crdt.Definition) crdt.Rate {
 }
 
 func rateText(r crdt.Rate) string {
-	if text := r.String(); strings.Contains(text, "/") {
-		return text
+	text := r.InWholeTokens()
+	if !strings.Contains(text, "/") {
+		text += "/s"
 	}
-	return r.String() + "/s"
+	return text
 }
 
 func capacityText(d *crdt.Definition) string {

@@ -20,7 +20,8 @@ func (g *generator) checkEdit(c *config.Config, name, text string) error {
 	case len(old.Limits) == 0: // in an encoding that Parse does not read
 		return nil
 	case c.LimitsVersion < old.LimitsVersion:
-		harm = fmt.Sprintf("version %d is older than the cluster's version %d", c.LimitsVersion, old.LimitsVersion)
+		harm = fmt.Sprintf("version %d is older than version %d, which the nodes may already have; to undo an edit, keep the old values and set version: %d",
+			c.LimitsVersion, old.LimitsVersion, old.LimitsVersion+1)
 	case c.Cluster != old.Cluster:
 		harm = fmt.Sprintf("after renaming cluster %s, its nodes would not start with their data", old.Cluster)
 	case keysFile(text) != keysFile(g.Config):

@@ -142,7 +142,7 @@ func (g *generator) differs(name string) error {
 // object handles an edit that would harm a running cluster. It is an error, unless it is deliberate.
 func (g *generator) object(name, harm string, isDeliberate bool) error {
 	if !isDeliberate {
-		return fmt.Errorf("%s: %s\nCorrect the file, or delete it to restore it. If the change is deliberate, make it in every node's directory", g.dir.path(name), harm)
+		return fmt.Errorf("%s: %s\nCorrect the file, or delete it to restore it. To keep it as it is, make the same edit in every node's directory", g.dir.path(name), harm)
 	}
 	g.warn("%s: %s", g.dir.path(name), harm)
 	return nil

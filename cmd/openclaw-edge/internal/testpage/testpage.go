@@ -69,7 +69,11 @@ func Send(ctx context.Context, c Config, report io.Writer) error {
 	}
 	fmt.Fprintf(report, "Check that the person on call has got the page. It resolves in %d minutes.\n", lasts/time.Minute)
 	fmt.Fprintln(report, "Waiting for the next alert from Prometheus, which sends one about every minute.")
-	return awaitWatchdog(ctx, am, lastHeard, deadline)
+	if err := awaitWatchdog(ctx, am, lastHeard, deadline); err != nil {
+		return err
+	}
+	fmt.Fprintln(report, "Prometheus reaches Alertmanager.")
+	return nil
 }
 
 // post sends the alert, and returns the integrations that it is routed to.
