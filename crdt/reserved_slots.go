@@ -140,9 +140,10 @@ func (id SlotID) rules() reservedSlot {
 	if id.isOwner() {
 		id.Serial = ownerSerial
 	}
-	for _, row := range reservedSlots {
-		if row.serial == min(id.Serial, topUps) && row.perWriter == (id.Writer != 0) {
-			return row
+	serial := min(id.Serial, topUps)
+	for i := range reservedSlots {
+		if row := &reservedSlots[i]; row.serial == serial && row.perWriter == (id.Writer != 0) {
+			return *row
 		}
 	}
 	return reservedSlot{restore: ifKeyIsNew} // a reserved slot that a later release has added

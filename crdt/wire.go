@@ -68,6 +68,9 @@ func (p *Packer) Reset(of Edition) {
 	p.edition = of
 }
 
+// Grow makes room for so many bytes of buckets.
+func (p *Packer) Grow(bytes int) { p.batch.Grow(bytes) }
+
 // Set adds the set of limits.
 func (p *Packer) Set(s *Set) {
 	p.set = s.Bytes()

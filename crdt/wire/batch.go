@@ -123,6 +123,10 @@ func (p *Packer[N, W]) Add(max int, entry func(b []byte) []byte) bool {
 	return true
 }
 
+// Grow makes room for so many bytes of entries. Without it, a large batch leaves four times its
+// size as garbage while it grows.
+func (p *Packer[N, W]) Grow(bytes int) { p.body = slices.Grow(p.body, bytes) }
+
 // Take appends the batch to dst and starts a new batch. The function head encodes the part before
 // the entries. Take appends nothing if there are no entries.
 func (p *Packer[N, W]) Take(dst []byte, head func(e *msgpack.Encoder)) []byte {

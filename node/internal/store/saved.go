@@ -33,6 +33,8 @@ type saver struct {
 	chain  *chainReader // set while Load reads a value of a chain
 	pieces []byte       // see loadPiece
 
+	segmentBytes int // the mean size of the segments that were saved last; keys are spread evenly
+
 	newSlots [8]crdt.Slot // holds the slots of a restored quota until the table has copied them
 
 	replayed replayedRows // set while Load reads a batch from the journal
@@ -48,7 +50,7 @@ type rowCopy struct {
 
 // Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot,
 // from before a credit, would be all that is known.
-func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
+func (c *Collection) Save(ctx context.Context, which []int, maxBytes int, emit func(segment int, batch []byte) error) error {
 	for some := range slices.Chunk(which, packAtOnce) {
 		sets := make([]uint64, len(some))
 		var all uint64
@@ -56,10 +58,14 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 			sets[k] = 1 << segment
 			all |= sets[k]
 		}
-		p := c.newPacking(sets, max, func(k int, batch []byte) error { return emit(some[k], batch) })
+		p := c.newPacking(sets, maxBytes, func(k int, batch []byte) error { return emit(some[k], batch) })
+		for k := range p.batches {
+			p.batches[k].Grow(min(c.segmentBytes, maxBytes) * 17 / 16)
+		}
 		if err := p.run(ctx, c.walkSegments(all), func(b row) { c.copyRow(b) }); err != nil {
 			return err
 		}
+		c.segmentBytes = max(0, p.bytes) / len(some)
 	}
 	return nil
 }
