@@ -11,6 +11,7 @@ import (
 	"runtime/metrics"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node"
@@ -115,11 +116,34 @@ func gcPercent(live uint64) int {
 // limitHeapGrowth applies gcPercent now and after every collection, unless GOGC is set. A memory
 // limit still applies.
 func limitHeapGrowth() {
-	if os.Getenv("GOGC") != "" {
-		return
+	if setGCPercent() {
+		afterCollection(limitHeapGrowth)
 	}
-	debug.SetGCPercent(gcPercent(liveHeap()))
-	afterCollection(limitHeapGrowth)
+}
+
+// comingHeap is the live heap that a running restore will leave, in bytes, or 0.
+var comingHeap atomic.Uint64
+
+// expectGrowth implements config.Config.Growing. The heap may at once reach the size that it would
+// be allowed afterwards, instead of being scanned after each quarter.
+func expectGrowth(bytes int64) (done func()) {
+	comingHeap.Store(liveHeap() + uint64(bytes))
+	setGCPercent()
+	return func() {
+		comingHeap.Store(0)
+		setGCPercent()
+	}
+}
+
+func setGCPercent() (isSet bool) {
+	if os.Getenv("GOGC") != "" {
+		return false
+	}
+	live := max(1, liveHeap())
+	heap := max(live, comingHeap.Load())
+	goal := heap * uint64(100+gcPercent(heap)) // in hundredths of a byte
+	debug.SetGCPercent(int(min(goal/live-100, math.MaxInt32)))
+	return true
 }
 
 func liveHeap() uint64 {

@@ -34,6 +34,12 @@ func TestHeapGrowthFollowsTheHeapUnlessGOGCIsSet(t *testing.T) {
 	if got := percent(); got != 25 {
 		t.Errorf("a large heap may grow by %d%%, want 25%%", got)
 	}
+	done := expectGrowth(3 * int64(liveHeap()))
+	if got := percent(); got < 390 || got > 410 { // the live heap varies a little between collections
+		t.Errorf("before it becomes four times as large, a heap may grow by %d%%, want 400%%", got)
+	}
+	done()
+	nodetest.Eventually(t, "the heap may grow by 25% again", func() bool { return percent() == 25 })
 	runtime.KeepAlive(large)
 	nodetest.Eventually(t, "the heap may grow more once it is small", func() bool { return percent() > 25 })
 

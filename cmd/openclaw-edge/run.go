@@ -65,7 +65,7 @@ func run(f *flags) error {
 			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)
 		}
 	}
-	c.Logger = log
+	c.Logger, c.Growing = log, expectGrowth
 	c.Started = func(a config.Addresses) {
 		if lasting != nil {
 			_ = lasting.Remember(c.DataDir) // Prepare has failed if a later start depends on it

@@ -107,8 +107,12 @@ type Config struct {
 	// APIAllowAnonymous is api.require_token: false. A node that other machines can reach needs this or APIRequireToken.
 	APIAllowAnonymous bool
 
-	Logger    *slog.Logger    // nil: slog.Default()
-	Started   func(Addresses) // called once, when everything listens; may be nil
+	Logger  *slog.Logger    // nil: slog.Default()
+	Started func(Addresses) // called once, when everything listens; may be nil
+
+	// Growing is called before a restore adds about so many bytes of lasting data to the heap, and
+	// its result afterwards. Garbage collections in between free little. It may be nil.
+	Growing   func(bytes int64) (done func())
 	Transport memberlist.NodeAwareTransport
 	Stores    *Stores      // tests: in the place of those that Persist names
 	KVClient  *http.Client // tests: calls KV, in the place of sockets

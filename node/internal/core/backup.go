@@ -119,13 +119,17 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 
 // restoreBackup merges a backup, and stores the result. Gossip then replicates the changes to the
 // peers. If it returns an error, the result is the zero value unless some data may have been merged.
-func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []backup.Batch) (api.Restored, error) {
+func (n *Node) restoreBackup(ctx context.Context, f *backupFile) (api.Restored, error) {
+	h, batches := f.header, f.batches
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time, Lacks: h.Lacks}
-	if err := n.inspectBackup(batches, &done); err != nil {
+	if err := n.inspectBackup(f, &done); err != nil {
 		return api.Restored{}, api.WithCode(api.CodeNotApplied, api.Refuse("%v; nothing was changed", err))
 	}
 	if err := account.AwaitStart(ctx, n.accounts); err != nil { // the usage added to a bucket depends on its current state, which must be loaded first
 		return api.Restored{}, err
+	}
+	if n.cfg.Growing != nil {
+		defer n.cfg.Growing(f.growth)()
 	}
 	before := n.dropped.Total()
 	resume := n.storage.PauseSnapshots()
@@ -155,18 +159,15 @@ func (n *Node) restoreBackup(ctx context.Context, h backup.Header, batches []bac
 
 // inspectBackup rejects kinds that this node does not know, counts the buckets, and finds the data
 // that the config would leave without effect.
-func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
-	buckets := &n.Limiter.Buckets().Collection
-	all := store.Contents{Unused: map[string]bool{}}
+func (n *Node) inspectBackup(f *backupFile, done *api.Restored) error {
+	batches, all := f.batches, f.buckets
 	for _, b := range batches {
 		if !slices.Contains(restoreOrder, b.Kind) {
 			return fmt.Errorf("the backup contains data of kind %d, which this version does not support; upgrade the node", b.Kind)
 		}
-		if b.Kind == bucketsKind || b.Kind == slidingKind {
-			if err := buckets.Inspect(b.Data, &all); err != nil {
-				return fmt.Errorf("cannot read the buckets in the backup: %w", err)
-			}
-		}
+	}
+	if f.damage != nil {
+		return fmt.Errorf("cannot read the buckets in the backup: %w", f.damage)
 	}
 	accountKeys := map[string]bool{}
 	for _, b := range batches {

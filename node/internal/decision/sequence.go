@@ -1,7 +1,6 @@
 package decision
 
 import (
-
 	"github.com/openclaw/edge/node/internal/limiter"
 )
 

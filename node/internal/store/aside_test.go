@@ -135,7 +135,10 @@ func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
 	batch, _ := peer.Buckets().Pack(nil, ids, 1<<16)
 	learn(t, n.Buckets(), batch)
 	saved := store.Contents{Unused: map[string]bool{}}
-	inspect := func(_ int, batch []byte) error { return n.Buckets().Inspect(batch, &saved) }
+	inspect := func(_ int, batch []byte) error {
+		_, err := store.Inspect(&n.Buckets().Collection, batch, n.Now(), crdt.Readings{}, &saved)
+		return err
+	}
 	for segment := range limit.Segments {
 		_ = n.Buckets().Save(t.Context(), []int{segment}, 1<<16, inspect)
 	}

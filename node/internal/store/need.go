@@ -7,17 +7,19 @@ import (
 	"github.com/openclaw/edge/node/internal/support/memory"
 )
 
-// RestoreNeed estimates what Collection.Restore would add to the heap.
-func RestoreNeed(c *Collection, batch []byte, made time.Time, theirs crdt.Readings) (need memory.Need) {
+// Inspect decodes a batch of a backup, adds it to the contents, and estimates what
+// Collection.Restore would add to the heap.
+func Inspect(c *Collection, batch []byte, made time.Time, theirs crdt.Readings, all *Contents) (need memory.Need, err error) {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
 	in := new(crdt.Entry)
-	_ = eachEntry(&c.loader, batch, func(read *crdt.Entry) { // the restore reports the error
+	err = eachEntry(&c.loader, batch, func(read *crdt.Entry) {
+		c.inspect(read, all)
 		*in = *read // reconcile may move the slots to c.newSlots, which the reader must not reuse
 		if l, ok := r.prepare(in); ok && in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
 			need.Data += r.growth(l, in)
 		}
 	})
-	return need
+	return need, err
 }
 
 // growth merges a prepared bucket into a copy of the live one, and returns the difference in bytes.

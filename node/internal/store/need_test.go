@@ -16,7 +16,11 @@ func TestRestoreNeedIsWhatNewQuotaBucketsTake(t *testing.T) {
 	} {
 		n := quotaNode(t, crdt.Lifetime)
 		need := func() int64 {
-			return store.RestoreNeed(&n.Buckets().Collection, batch, n.Now(), crdt.Readings{}).Data
+			estimate, err := store.Inspect(&n.Buckets().Collection, batch, n.Now(), crdt.Readings{}, &store.Contents{Unused: map[string]bool{}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return estimate.Data
 		}
 		estimate := need()
 		if err := n.Buckets().Restore(batch, n.Now(), crdt.Readings{}); err != nil {

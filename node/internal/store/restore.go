@@ -285,18 +285,16 @@ type Contents struct {
 	Unused  map[string]bool // the limits with buckets that counted in the backup, but would be set aside here
 }
 
-// Inspect decodes a batch that Save made, and adds it to the contents.
-func (c *Collection) Inspect(batch []byte, all *Contents) error {
-	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
-		if limit.IsLocksName(in.Limit) {
-			return
-		}
-		all.Buckets++
-		all.Limits = cmp.Or(c.loader.Set, all.Limits)
-		if !hasNote(in) && !c.store.countsHere(in, all.Limits) {
-			all.Unused[in.Limit] = true
-		}
-	})
+// inspect adds a bucket of the batch that c.loader has open to the contents.
+func (c *Collection) inspect(in *crdt.Entry, all *Contents) {
+	if limit.IsLocksName(in.Limit) {
+		return
+	}
+	all.Buckets++
+	all.Limits = cmp.Or(c.loader.Set, all.Limits)
+	if !hasNote(in) && !c.store.countsHere(in, all.Limits) {
+		all.Unused[in.Limit] = true
+	}
 }
 
 // countsHere reports whether the active limits would use a bucket, unless its window has ended. The
