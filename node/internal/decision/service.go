@@ -151,7 +151,11 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	var more []limiter.Ask // one ask for each additional value of a repeated cookie
 	for i, l := range limits {
 		a := &asks[i]
-		k, err := s.keyOf(req, res, l)
+		var k key.Key
+		var err error
+		if req.Op != Take || req.Source != nil || l.Shadow || req.keyAddress != "" || !key.SetVerbatim(&k, &l.KeySpec, req.Key) {
+			k, err = s.keyOf(req, res, l)
+		}
 		if err != nil && l.Shadow && req.Op.takes() {
 			a.Exempt = true
 			continue

@@ -168,8 +168,9 @@ func FromPath(s Spec, text string) (Key, error) {
 		return Key{}, errEmpty
 	case len(s.parts) == 0:
 		return Key{Bucket: Everyone}, nil
-	case len(s.parts) == 1 && IsBucket(&s, text):
-		return Key{Bucket: text, n: 1, few: [MaxParts]string{text}}, nil
+	}
+	if k := new(Key); SetVerbatim(k, &s, text) {
+		return *k, nil
 	}
 	if err := checkHosts(s, text); err != nil {
 		return Key{}, err
@@ -298,3 +299,13 @@ const (
 
 // IsOverflow reports whether a key is that of an overflow bucket.
 func IsOverflow(bucket string) bool { return len(bucket) == OverflowBytes && bucket[0] == OverflowMark }
+
+// SetVerbatim is FromPath for a key of one part that needs no rewriting, and returns false for any
+// other. It fills an empty Key in place, because returning one costs more than making it.
+func SetVerbatim(k *Key, s *Spec, text string) bool {
+	if len(s.parts) != 1 || !IsBucket(s, text) {
+		return false
+	}
+	k.Bucket, k.n, k.few[0] = text, 1, text
+	return true
+}
