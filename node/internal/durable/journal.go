@@ -254,7 +254,7 @@ func (j *Journal) write(records []byte) error {
 	if j.unsynced.sizes == nil {
 		j.unsynced.sizes = map[uint64]int64{}
 	}
-	j.unsynced.records, j.unsynced.sizes[j.current] = append(j.unsynced.records, records...), j.sizes[j.current]
+	j.unsynced.records, j.unsynced.sizes[j.current] = append(j.unsynced.records, records), j.sizes[j.current]
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/openclaw/edge/node/internal/durable/numbered"
 )
@@ -14,7 +15,7 @@ import (
 
 // unsynced tracks the writes that a power failure could still lose.
 type unsynced struct {
-	records []byte
+	records [][]byte         // of each write
 	files   []*os.File       // kept open from before the writes, because a descriptor opened later can miss write errors
 	sizes   map[uint64]int64 // size of each of those files, including the records
 	dir     bool             // a file was created, so the directory must be synced too
@@ -34,8 +35,9 @@ func (j *Journal) syncFiles() (err error) {
 	j.files.Unlock()
 
 	if u.dropped {
-		err = j.rewrite(spare, u.records)
-		u.sizes = map[uint64]int64{spare: int64(len(fileMagic) + len(u.records))}
+		records := slices.Concat(u.records...)
+		err = j.rewrite(spare, records)
+		u.sizes = map[uint64]int64{spare: int64(len(fileMagic) + len(records))}
 	} else {
 		err = j.sync(u.files, u.dir)
 	}

@@ -1,7 +1,10 @@
 // Package bitset is a set of small integers, such as the indexes of a table's changed rows.
 package bitset
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // Set takes one bit for each integer up to the largest that it ever held. The zero value is empty.
 // It is not safe for concurrent use.
@@ -25,6 +28,11 @@ func (s *Set) Add(n uint32) {
 
 // Append appends offset+n for each member n, in ascending order.
 func (s *Set) Append(dst []uint32, offset uint32) []uint32 {
+	members := 0
+	for _, word := range s.words[s.from:s.to] {
+		members += bits.OnesCount64(word)
+	}
+	dst = slices.Grow(dst, members)
 	for i := s.from; i < s.to; i++ {
 		for word := s.words[i]; word != 0; word &= word - 1 {
 			dst = append(dst, offset+uint32(64*i+bits.TrailingZeros64(word)))
