@@ -7,7 +7,8 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-const maxLookup = 100
+// MaxLookup is how many subjects LookRatings accepts.
+const MaxLookup = 100
 
 // LookRating returns the rating of a subject, which is empty if nobody has rated it.
 func (r *Ratings) LookRating(name string) Rating {
@@ -19,41 +20,40 @@ func (r *Ratings) LookRating(name string) Rating {
 	return Rating{Subject: name}
 }
 
-// LookRatings returns the ratings of up to 100 subjects in their order, and a rater's vote on each:
-// 1, -1, or 0 for none. The rater may be empty.
-func (r *Ratings) LookRatings(subjects []string, rater string) (all []Rating, votes []int, err error) {
-	if len(subjects) > maxLookup {
-		return nil, nil, api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), maxLookup)
+// LookRatings puts the ratings of up to MaxLookup subjects into all, in their order. Unless the
+// rater is empty, it puts the rater's vote on each into votes: 1, -1, or 0 for none.
+func (r *Ratings) LookRatings(subjects []string, rater string, all *[MaxLookup]Rating, votes *[MaxLookup]int) error {
+	if len(subjects) > MaxLookup {
+		return api.Refuse("too many subjects (%d); read at most %d in one request", len(subjects), MaxLookup)
 	}
 	for _, name := range subjects {
 		b := Ballot{Subject: name, Rater: rater, Vote: 1}
 		if err := b.Check(); err != nil {
-			return nil, nil, err
+			return err
 		}
 	}
-	all, votes = make([]Rating, len(subjects)), make([]int, len(subjects))
 	if rater == "" {
-		r.lookUpAll(subjects, all)
-		return all, votes, nil
+		r.lookUpAll(subjects, all[:])
+		return nil
 	}
 	l := r.votingLimit()
 	for i, name := range subjects {
 		b := Ballot{Subject: name, Rater: rater}
 		all[i], votes[i] = r.lookWithVote(name, b.registers(l))
 	}
-	return all, votes, nil
+	return nil
 }
 
 // lookUpAll finds all subjects before it reads any, so that their cache misses overlap.
 func (r *Ratings) lookUpAll(names []string, all []Rating) {
-	var found [maxLookup]*subject
+	var found [MaxLookup]*subject
 	r.pages.RLock()
 	defer r.pages.RUnlock()
 	for i, name := range names {
 		found[i] = r.subjects[name]
 	}
 	for i, name := range names {
-		all[i].Subject = name
+		all[i] = Rating{Subject: name}
 		if sub := found[i]; sub != nil {
 			all[i] = sub.rating()
 		}

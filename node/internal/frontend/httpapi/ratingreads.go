@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/frontend/access"
@@ -35,21 +36,44 @@ func (s *API) ranking(w http.ResponseWriter, r *http.Request, _ string) (int, er
 
 const lookupHelp = `expected {"subjects":["latte","mocha"],"rater":"alice"}, where rater is optional`
 
+// lookup is the body of POST /v1/rating-lookup, and the working memory for it. With many subjects
+// stored, collecting its garbage would cost a third of the call.
+type lookup struct {
+	Subjects []string `json:"subjects"`
+	Rater    string   `json:"rater"`
+
+	body    [trustedLength]byte
+	names   [rating.MaxLookup]string
+	ratings [rating.MaxLookup]rating.Rating
+	votes   [rating.MaxLookup]int
+}
+
+// noSubjects stays in lookup.Subjects if the field is missing. No JSON text decodes to it.
+const noSubjects = "\xff"
+
+var lookups = sync.Pool{New: func() any { return new(lookup) }}
+
+// release returns a lookup to the pool. The decoder would keep an earlier name in place of a null.
+func (in *lookup) release() {
+	clear(in.names[:])
+	in.Subjects, in.Rater = nil, ""
+	lookups.Put(in)
+}
+
 // lookUpRatings handles POST /v1/rating-lookup. The subjects may not fit into a URL, and access
 // logs should not have the rater.
 func (s *API) lookUpRatings(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
-	body, err := readBody(w, r)
-	if err != nil {
+	in := lookups.Get().(*lookup)
+	defer in.release()
+	body := receive(w, r, in.body[:])
+	if body.err != nil {
+		return 0, body.err
+	}
+	in.Subjects = append(in.names[:0], noSubjects)
+	if err := readJSON(body.data, in, lookupHelp); err != nil {
 		return 0, err
 	}
-	var in struct {
-		Subjects []string `json:"subjects"`
-		Rater    string   `json:"rater"`
-	}
-	if err := readJSON(body, &in, lookupHelp); err != nil {
-		return 0, err
-	}
-	if in.Subjects == nil || r.URL.RawQuery != "" {
+	if in.Subjects == nil || slices.Equal(in.Subjects, []string{noSubjects}) || r.URL.RawQuery != "" {
 		return 0, api.Refuse("send the subjects in the body, and no query; %s", lookupHelp)
 	}
 	if in.Rater != "" {
@@ -57,14 +81,14 @@ func (s *API) lookUpRatings(w http.ResponseWriter, r *http.Request, _ string) (i
 			return 0, err
 		}
 	}
-	all, votes, err := s.Ratings.LookRatings(in.Subjects, in.Rater)
-	if err != nil {
+	if err := s.Ratings.LookRatings(in.Subjects, in.Rater, &in.ratings, &in.votes); err != nil {
 		return 0, err
 	}
-	if in.Rater == "" {
-		votes = nil
+	var votes []int
+	if in.Rater != "" {
+		votes = in.votes[:]
 	}
-	return writeRatings(w, all, votes, "")
+	return writeRatings(w, in.ratings[:len(in.Subjects)], votes, "")
 }
 
 // rankingPage handles GET /v1/ranking?top=10&prefix=&order=worst&after=CURSOR.

@@ -45,6 +45,12 @@ func TestAPageShowsItsReadersVotes(t *testing.T) {
 				t.Errorf("got %s, want %s: %v", body, want, err)
 			}
 			o.Want(`POST /v1/rating-lookup {"subjects":["a"]}`, `"wilson_lower_bound":0.206549314}]`)
+			// Nothing stays of an earlier call.
+			o.Want(`POST /v1/rating-lookup {"subjects":["new"]}`, `"subject":"new","up":0,"down":0`)
+			o.Want(`POST /v1/rating-lookup {"subjects":["a","d"]}`, `"subject":"d"`)
+			o.Want(`POST /v1/rating-lookup {"subjects":["a",null]}`, `invalid subject`)
+			o.Want(`POST /v1/rating-lookup {}`, `send the subjects in the body`)
+			o.Want(`POST /v1/rating-lookup {"subjects":[]}`, `"ratings":\[\]`)
 		}
 	})
 }
