@@ -18,23 +18,30 @@ const Unfinished = ".new"
 // Write replaces a file by one with this content. A reader finds all of the old content, or all of
 // the new one. If Write fails, the old file stays.
 func Write(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, mode, nil)
+	return replace(path, mode, nil, content)
 }
 
 // WriteSynced is Write for a file that has to survive a power cut: it syncs the file and its
 // directory. If only the latter fails, readers find the new content, but a power cut may undo it.
 func WriteSynced(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, mode, (*os.File).Sync)
+	return WritePartsSynced(path, mode, content)
+}
+
+// WritePartsSynced is WriteSynced for content that is too large to be joined first.
+func WritePartsSynced(path string, mode fs.FileMode, parts ...[]byte) error {
+	return replace(path, mode, (*os.File).Sync, parts...)
 }
 
 // replace writes content to a temporary file and renames it to path. Unless sync is nil, it calls
 // sync on the file and on its directory.
-func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
+func replace(path string, mode fs.FileMode, sync func(*os.File) error, parts ...[]byte) error {
 	f, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(content)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		_, err = f.Write(parts[i])
+	}
 	if err == nil && sync != nil {
 		err = sync(f)
 	}

@@ -14,12 +14,12 @@ func TestAFailedWriteLeavesTheOldFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := errors.New("the disk is full")
-	err := replace(path, []byte("half of"), 0o600, func(*os.File) error {
+	err := replace(path, 0o600, func(*os.File) error {
 		if held, err := os.ReadFile(path); string(held) != "old" {
 			t.Errorf("while a new file is written there is %q, %v", held, err)
 		}
 		return full
-	})
+	}, []byte("half of"))
 	if held, _ := os.ReadFile(path); string(held) != "old" || !errors.Is(err, full) {
 		t.Errorf("left %q, and said %v", held, err)
 	}
@@ -64,12 +64,12 @@ func TestReadStopsBeyondTheLimit(t *testing.T) {
 func TestTheDirectoryIsSyncedAfterTheRename(t *testing.T) {
 	dir := t.TempDir()
 	path, broken := filepath.Join(dir, "votes"), errors.New("input/output error")
-	err := replace(path, []byte("new"), 0o600, func(f *os.File) error {
+	err := replace(path, 0o600, func(f *os.File) error {
 		if held, _ := os.ReadFile(path); f.Name() == dir && string(held) == "new" {
 			return broken
 		}
 		return nil
-	})
+	}, []byte("new"))
 	if !errors.Is(err, broken) {
 		t.Errorf("got %v, want the error of the directory", err)
 	}

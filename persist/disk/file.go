@@ -25,12 +25,11 @@ const (
 
 // writeFile writes a value, and syncs it with its directory.
 func writeFile(path string, v persist.Value) error {
-	b := make([]byte, 0, headSize+len(v.Data)+sumSize)
-	b = binary.BigEndian.AppendUint64(b, v.Version)
-	b = binary.BigEndian.AppendUint64(b, 0)
-	b = append(b, v.Data...)
-	b = binary.BigEndian.AppendUint64(b, xxhash.Sum64(b))
-	return datafile.WriteSynced(path, b, 0o600)
+	head, sum := make([]byte, headSize), xxhash.New()
+	binary.BigEndian.PutUint64(head, v.Version)
+	_, _ = sum.Write(head) // it never fails
+	_, _ = sum.Write(v.Data)
+	return datafile.WritePartsSynced(path, 0o600, head, v.Data, sum.Sum(nil))
 }
 
 // readFile returns the version and the value in a file. If the file is damaged or has another

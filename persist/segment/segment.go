@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -72,10 +73,22 @@ type Segment struct {
 
 // Bytes encodes a segment.
 func (s *Segment) Bytes() ([]byte, error) {
+	own := *s
+	own.Payload = ClonePayload(s.Payload)
+	return own.BytesInPlace()
+}
+
+// ClonePayload returns a copy of a payload, with room for the rest of a typical segment.
+func ClonePayload(payload []byte) []byte {
+	return append(make([]byte, 0, len(payload)+maxHead), payload...)
+}
+
+// BytesInPlace is like Bytes, but overwrites s.Payload, which should come from ClonePayload.
+func (s *Segment) BytesInPlace() ([]byte, error) {
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("persist: segment %.64q part %d: %w", s.Name, s.Part, err)
 	}
-	buf := bytes.NewBuffer(make([]byte, 0, maxHead+len(s.Clock)+len(s.Payload)))
+	buf := bytes.NewBuffer(make([]byte, 0, maxHead+len(s.Clock)))
 	buf.WriteString(magic)
 	e := msgpack.NewEncoder(buf) // writes to a buffer, which returns no errors
 	e.EncodeUint(format)
@@ -89,8 +102,8 @@ func (s *Segment) Bytes() ([]byte, error) {
 	e.EncodeBytesLen(len(s.Clock))
 	buf.Write(s.Clock)
 	e.EncodeBytesLen(len(s.Payload))
-	buf.Write(s.Payload)
-	return binary.BigEndian.AppendUint64(buf.Bytes(), xxhash.Sum64(buf.Bytes())), nil
+	all := slices.Insert(s.Payload, 0, buf.Bytes()...)
+	return binary.BigEndian.AppendUint64(all, xxhash.Sum64(all)), nil
 }
 
 func (s *Segment) check() error {

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -153,7 +152,7 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 		if room < 0 && len(jobs) > 1 {
 			return errTooLarge
 		}
-		j.parts = append(j.parts, part{payload: bytes.Clone(payload)})
+		j.parts = append(j.parts, part{payload: segment.ClonePayload(payload)})
 		return nil
 	}
 	m.stateMu.Lock()
@@ -200,7 +199,7 @@ func (m *Manager) encode(j *job, earlier []*job, clock []byte, now time.Time) er
 			Name: spec.Name, Part: number, Cluster: m.cfg.Cluster, Node: m.cfg.Node, Writer: m.cfg.Writer,
 			Sequence: m.sequence, Time: now.Add(m.cfg.WallAhead), Clock: clock, Payload: p.payload,
 		}
-		data, err := v.Bytes()
+		data, err := v.BytesInPlace()
 		if err != nil {
 			return err
 		}
