@@ -171,7 +171,8 @@ func (s *Service) argNames(req *Request, names []string) []string {
 // Unknown arguments are rejected, because ignoring a misspelled cost would let too much traffic
 // through.
 func (s *Service) Parse(req *Request, args Args) (err error) {
-	if s.set(req); len(args) == 0 {
+	s.set(req)
+	if len(args) == 0 {
 		return nil
 	}
 	limits := s.Limits(req)

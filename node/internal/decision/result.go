@@ -58,7 +58,8 @@ func (r *Result) Asks() []limiter.Ask {
 func (r *Result) reset(n int) {
 	many, keys := r.many, r.keys[:0]
 	*r = Result{} // a literal with values would be built elsewhere, and copied
-	r.n, r.many, r.keys = n, many, keys
+	r.n = n
+	r.many, r.keys = many, keys
 	if n > 1 {
 		r.many = slices.Grow(r.many[:0], n)[:n]
 		clear(r.many)

@@ -153,7 +153,8 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		a := &asks[i]
 		var k key.Key
 		var err error
-		if req.Op != Take || req.Source != nil || l.Shadow || req.keyAddress != "" || !key.SetVerbatim(&k, &l.KeySpec, req.Key) {
+		hasOnlyKey := req.Op == Take && req.Source == nil && req.keyAddress == ""
+		if !hasOnlyKey || l.Shadow || !key.SetVerbatim(&k, &l.KeySpec, req.Key) {
 			k, err = s.keyOf(req, res, l)
 		}
 		if err != nil && l.Shadow && req.Op.takes() {

@@ -306,6 +306,7 @@ func SetVerbatim(k *Key, s *Spec, text string) bool {
 	if len(s.parts) != 1 || !IsBucket(s, text) {
 		return false
 	}
-	k.Bucket, k.n, k.few[0] = text, 1, text
+	k.Bucket = text
+	k.n, k.few[0] = 1, text
 	return true
 }
