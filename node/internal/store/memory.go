@@ -41,6 +41,10 @@ const (
 	roomyPace    = 4
 	roomyBuckets = 4096
 
+	// Between roomyLoad and recountLoad, it waits one call for each halfFullBuckets of the shard. That
+	// visits about as many buckets each second as a node can change.
+	halfFullBuckets = 32 << 10
+
 	// Below recountLoad, Measure visits only the new buckets of a shard that has grown. Recounting a
 	// table while it is loaded would visit each bucket about recountShare times.
 	recountLoad = 0.7
@@ -185,8 +189,7 @@ func (e *entry) footprint(leastCells int64) footprint {
 func (s *Store) Measure(all bool) memory.Sizes {
 	m := &s.meter
 	m.calls++
-	isRested := m.calls >= roomyPace+int(m.shards[m.turn].buckets)/roomyBuckets
-	hasTurn := all || isRested || s.Budget().Usage().Load >= roomyLoad
+	hasTurn := all || m.calls >= measurePace(s.Budget().Usage().Load, int(m.shards[m.turn].buckets))
 	if hasTurn {
 		m.calls = 0
 		m.turn = (m.turn + 1) % Shards
@@ -245,6 +248,17 @@ func (s *Store) Measure(all bool) memory.Sizes {
 		sizes.Kept[t] = max(sizes.Kept[t], bySeries[in.id].kept)
 	}
 	return sizes
+}
+
+// measurePace returns after how many calls Measure visits an unchanged shard with so many buckets.
+func measurePace(load float64, buckets int) int {
+	switch {
+	case load < roomyLoad:
+		return roomyPace + buckets/roomyBuckets
+	case load < recountLoad:
+		return 1 + buckets/halfFullBuckets
+	}
+	return 1
 }
 
 // measure adds the buckets at the positions from size.end up to end to size.bytes.

@@ -22,6 +22,10 @@ const (
 	// processors, requests wait while it works. An urgent snapshot, the one at shutdown and the
 	// journal do not sleep.
 	workAtOnce = 150 * time.Microsecond
+
+	// In an idle process, any sleep lasts a millisecond. Save then works for half of the time that it
+	// has slept, up to mostWorkAtOnce.
+	mostWorkAtOnce = 600 * time.Microsecond
 )
 
 // saver has the state of Save and Load, which run on another goroutine than gossip.
@@ -143,12 +147,14 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 	if p.reservations != nil {
 		p.attached = p.reservations.Copy(p.track, int(p.family), func(g Segment) bool { return wanted&g.bit() != 0 }, p.isDelta)
 	}
-	began := time.Now()
+	began, share := time.Now(), workAtOnce
 	p.copyStrides(walk, visit, func() bool {
 		p.addCopies()
-		if worked := time.Since(began); worked > workAtOnce && !p.isUrgent(ctx) {
-			time.Sleep(2 * worked)
+		if worked := time.Since(began); worked > share && !p.isUrgent(ctx) {
+			asleep := time.Now()
+			time.Sleep(2 * (workAtOnce + worked - share))
 			began = time.Now()
+			share = min(max(workAtOnce, began.Sub(asleep)/2), mostWorkAtOnce)
 		}
 		p.err = cmp.Or(p.err, ctx.Err())
 		return p.err == nil

@@ -1,6 +1,9 @@
 package store
 
 import (
+	"bytes"
+	"math/bits"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
@@ -69,6 +72,14 @@ func (s *shard) appendInSegments(dst []uint32, set uint64, from uint32) (positio
 	segments := *s.segments
 	end := min(s.next, from+stride*limit.Segments)
 	for ; from < end && len(dst) < cap(dst); from++ {
+		if set&(set-1) == 0 { // a large table is saved one segment at a time
+			skipped := bytes.IndexByte(segments[from:end], byte(bits.Len64(set)))
+			if skipped < 0 {
+				from = end
+				break
+			}
+			from += uint32(skipped)
+		}
 		if set>>(segments[from]-1)&1 == 1 { // for a free entry, the shift overflows
 			dst = append(dst, from)
 		}
