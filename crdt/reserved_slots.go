@@ -26,6 +26,15 @@ type reservedSlot struct {
 const shared, perWriter = false, true
 
 var reservedSlots = []reservedSlot{
+	// These come first, because every restored quota has some.
+	{correctionSerial, perWriter, noClock, notRetained, summed, withTakes},
+	{ancestorSerial, perWriter, noClock, notRetained, copied, withTakes},
+	{madeSerial, perWriter, wallClock, notRetained, copied, withTakes},
+	{addedSerial, perWriter, noClock, notRetained, copied, withTakes},
+	{removedSerial, perWriter, noClock, notRetained, copied, withTakes},
+	{toppedUpSerial, perWriter, noClock, notRetained, copied, withTakes},
+	{topUps, perWriter, noClock, notRetained, summedAsTopUp, withTakes}, // and all higher serials
+
 	{Discarded.Serial, shared, noClock, notRetained, summed, withTakes},
 	{lockSlot.Serial, shared, noClock, notRetained, summed, ifKeyIsNew}, // noClock, as the time left is relative to Bucket.Filled
 	{Erased.Serial, shared, erasureClock, notRetained, copied, ifKeyIsNew},
@@ -60,14 +69,6 @@ var reservedSlots = []reservedSlot{
 	{foldWitness.Serial, shared, noClock, notRetained, dropped, withTakes},
 	{foldedTakes.Serial, shared, noClock, notRetained, summed, withTakes},
 	{foldedTopUps.Serial, shared, noClock, notRetained, summedAsTopUp, withTakes},
-
-	{correctionSerial, perWriter, noClock, notRetained, summed, withTakes},
-	{ancestorSerial, perWriter, noClock, notRetained, copied, withTakes},
-	{madeSerial, perWriter, wallClock, notRetained, copied, withTakes},
-	{addedSerial, perWriter, noClock, notRetained, copied, withTakes},
-	{removedSerial, perWriter, noClock, notRetained, copied, withTakes},
-	{toppedUpSerial, perWriter, noClock, notRetained, copied, withTakes},
-	{topUps, perWriter, noClock, notRetained, summedAsTopUp, withTakes}, // and all higher serials
 }
 
 // slotClock identifies the clock that measures the time stored in a slot.

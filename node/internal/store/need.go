@@ -15,11 +15,23 @@ func Inspect(c *Collection, batch []byte, made time.Time, theirs crdt.Readings, 
 	err = eachEntry(&c.loader, batch, func(read *crdt.Entry) {
 		c.inspect(read, all)
 		*in = *read // reconcile may move the slots to c.newSlots, which the reader must not reuse
-		if l, ok := r.prepare(in); ok && in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
+		if r.isFirstOfQuota(in) {
+			need.Data += newQuotaBytes(in)
+		} else if l, ok := r.prepare(in); ok && in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
 			need.Data += r.growth(l, in)
 		}
 	})
 	return need, err
+}
+
+// isFirstOfQuota reports whether a bucket will be added to a quota that has none yet, as in a
+// restore into an empty node. Its size then needs neither a conversion nor a search.
+func (r *restoring) isFirstOfQuota(in *crdt.Entry) bool {
+	l := r.store.InForce().Of(in.Limit, in.Policy)
+	if l == nil || l.Window == crdt.NoWindow || l.Held.Load() > 0 {
+		return false
+	}
+	return !l.Stale(&in.Bucket) && !hasNote(in) && !r.skips(l, in)
 }
 
 // growth merges a prepared bucket into a copy of the live one, and returns the difference in bytes.

@@ -17,6 +17,8 @@ import (
 // here. Instead, it converts the times in each bucket to this cluster's clocks.
 func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	r := restoring{c, made, theirs, c.store.cfg.Refill.Readings()}
+	c.store.isRestoring.Store(true)
+	defer c.store.isRestoring.Store(false)
 	return c.eachByShard(batch, func(in *crdt.Entry) {
 		if l, ok := r.prepare(in); ok {
 			r.merge(l, in)

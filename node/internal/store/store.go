@@ -59,20 +59,21 @@ type table struct {
 	resumedAt map[uint32]crdt.Instant // by series, the reading at the last RefillDowntime; owned by the node's tick
 	upAt      map[uint32]crdt.Instant // by series, the reading at the end of the downtime, if that was added before Begin; read-only after Begin
 
-	catalog  catalog
-	reach    reach
-	meter    meter
-	editing  sync.Mutex                      // held during an edit, which a sweep must not see half done
-	restart  atomic.Pointer[edit]            // see previousRun
-	earlier  atomic.Pointer[crdt.Set]        // see noteEarlier
-	steps    atomic.Pointer[json.RawMessage] // see RestoreSteps
-	ahead    sync.Map                        // a set of aheadMark; see rewind
-	caughtUp atomic.Bool
-	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
-	whole    [families]atomic.Uint64 // those with a change that no delta can express
-	changes  [Shards][families]changes
-	hasCells atomic.Bool     // a sliding window's bucket has been in this run's memory or snapshots
-	aside    [2]atomic.Int64 // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
+	catalog     catalog
+	reach       reach
+	meter       meter
+	editing     sync.Mutex                      // held during an edit, which a sweep must not see half done
+	restart     atomic.Pointer[edit]            // see previousRun
+	earlier     atomic.Pointer[crdt.Set]        // see noteEarlier
+	steps       atomic.Pointer[json.RawMessage] // see RestoreSteps
+	ahead       sync.Map                        // a set of aheadMark; see rewind
+	caughtUp    atomic.Bool
+	unsaved     [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
+	whole       [families]atomic.Uint64 // those with a change that no delta can express
+	changes     [Shards][families]changes
+	hasCells    atomic.Bool     // a sliding window's bucket has been in this run's memory or snapshots
+	isRestoring atomic.Bool     // Collection.Restore is merging a batch
+	aside       [2]atomic.Int64 // how many buckets are set aside: [0] token buckets and lockouts, [1] quotas
 
 	isReserved func(limit, key string) bool // see SetReserved
 

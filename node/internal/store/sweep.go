@@ -43,8 +43,8 @@ type sweep struct {
 // node's time of day may be wrong, and those windows may not have ended.
 func (s *Store) Sweep(i int, coordinates bool) {
 	s.settleLosses()
-	if !s.CaughtUp() || !s.editing.TryLock() {
-		return // plans or limits are still changing
+	if !s.CaughtUp() || s.isRestoring.Load() || !s.editing.TryLock() {
+		return // the table is being loaded, or plans or limits are still changing
 	}
 	defer s.editing.Unlock()
 	w := sweep{Store: s, view: s.cfg.View(), coordinates: coordinates}
@@ -139,7 +139,7 @@ func (w *sweep) maintain(b row, l *Limit, r crdt.Instant) {
 	if len(b.Slots()) > maxDeadSlots && w.regenerates(w.view, l, b.entry, w.coordinates) && b.Regenerate(&l.Definition, r) {
 		b.touch(dirtyBucket)
 	}
-	if l.Backup == nil || w.backupLevel(b, l) >= l.Backup.Capacity {
+	if len(b.shard.backup) > 0 && (l.Backup == nil || w.backupLevel(b, l) >= l.Backup.Capacity) {
 		delete(b.shard.backup, b.pos)
 	}
 }

@@ -178,7 +178,10 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 		if chunk := &s.chunks[pos/chunkSize]; *chunk == &releasedChunk {
 			*chunk = new([chunkSize]entry)
 		}
+		from.dirty = s.at(pos).dirty // the position may still be in s.dirty, and must not be added twice
 	} else {
+		from.dirty = clean // not read from the new position: on an untouched page, that would cost a second page fault
+
 		if s.next > posMask {
 			return row{shard: s}
 		}
@@ -193,7 +196,6 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 		s.resize(2 * len(s.index))
 	}
 	e := s.at(pos)
-	from.dirty = e.dirty // the position may still be in s.dirty, and must not be added twice
 	*e = from
 	e.MoveInto(e.room[:])
 	(*s.segments)[pos] = e.segment
