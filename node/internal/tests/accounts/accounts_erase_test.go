@@ -65,7 +65,7 @@ func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
 				time.Sleep(30 * time.Second)
-				c.OK("POST /-/erase/org=during", "POST /v1/take/quota/during?cost=200")
+				c.OK("POST /-/erase/org=during?confirm=none", "POST /v1/take/quota/during?cost=200")
 				time.Sleep(30 * time.Second)
 				harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 				time.Sleep(40 * time.Second)

@@ -61,7 +61,7 @@ func playRestore(steps []string, net *memnet.Network, origin []*harness.Operator
 		}
 		switch action {
 		case "backup":
-			file = o.Do("GET /-/backup", "")
+			file = o.Do("GET /-/backup?partial=true", "") // the node may be cut off
 		case "restore":
 			o.Do("POST /-/restore?merge=true", file)
 			restored = o
