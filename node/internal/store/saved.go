@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -23,8 +24,8 @@ const (
 	// journal do not sleep.
 	workAtOnce = 150 * time.Microsecond
 
-	// In an idle process, any sleep lasts a millisecond. Save then works for half of the time that it
-	// has slept, up to mostWorkAtOnce.
+	// In an idle process, any sleep lasts a millisecond. If requests have another processor, Save
+	// works for half of the time that it has slept, up to mostWorkAtOnce.
 	mostWorkAtOnce = 600 * time.Microsecond
 )
 
@@ -154,7 +155,9 @@ func (p *packing) run(ctx context.Context, walk walker, copyRow func(row)) error
 			asleep := time.Now()
 			time.Sleep(2 * (workAtOnce + worked - share))
 			began = time.Now()
-			share = min(max(workAtOnce, began.Sub(asleep)/2), mostWorkAtOnce)
+			if runtime.GOMAXPROCS(0) > 1 {
+				share = min(max(workAtOnce, began.Sub(asleep)/2), mostWorkAtOnce)
+			}
 		}
 		p.err = cmp.Or(p.err, ctx.Err())
 		return p.err == nil
