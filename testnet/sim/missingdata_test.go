@@ -58,11 +58,11 @@ func TestStartsWithoutTheOnlyCopy(t *testing.T) {
 			all := g.inRandomOrder()
 			holder, empty := all[0], all[1:]
 			g.loseDisks(empty...)
-			g.Net.Default(memnet.Link{Delay: 5 * time.Millisecond, StreamRate: 1000})
+			g.Net.Default(memnet.Link{Delay: 5 * time.Millisecond, StreamRate: 400}) // too slow for a clean stop to hand over all data
 			for _, m := range empty {
 				g.boot(m)
 			}
-			time.Sleep(time.Duration(3+g.random.IntN(8)) * time.Second) // long enough to learn that it is a member
+			time.Sleep(time.Duration(8+g.random.IntN(8)) * time.Second) // long enough to learn that it is a member
 			g.end(holder)
 			g.Net.Default(delay(5 * time.Millisecond))
 			g.goOnWithout()

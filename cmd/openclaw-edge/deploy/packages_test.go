@@ -96,6 +96,7 @@ openclaw-edge check /etc/openclaw-edge/edge.yaml 2>&1 | grep "gossip.key: permis
 chmod 640 /etc/openclaw-edge/gossip.key
 test -z "$(openclaw-edge check /etc/openclaw-edge/edge.yaml 2>&1 >/dev/null)"
 rm /etc/openclaw-edge/gossip.key
+sed -i /keys_file:.gossip.key/d /etc/openclaw-edge/edge.yaml
 
 echo "# mine" >>/etc/openclaw-edge/edge.yaml
 install -d -o openclaw-edge /var/lib/openclaw-edge/kept
