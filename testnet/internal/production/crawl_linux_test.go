@@ -293,9 +293,13 @@ func (s *shop) metric(host, series string) int {
 // checkNodes compares each node's exports with the ledger, and its peak RSS with its limit. Nothing
 // restarts a node that the kernel has killed.
 func (s *shop) checkNodes(when string, hosts []string) {
+	flags := ""
+	if len(hosts) < len(production.Nodes) {
+		flags = " --partial 2>/dev/null" // it warns of the node that is down
+	}
 	s.expect(when, 30*time.Second, func() (err error) {
 		for _, host := range hosts {
-			err = errors.Join(err, s.compareExports(host))
+			err = errors.Join(err, s.compareExports(host, flags))
 		}
 		return err
 	})
@@ -315,10 +319,10 @@ func (s *shop) checkNodes(when string, hosts []string) {
 	}
 }
 
-func (s *shop) compareExports(host string) error {
+func (s *shop) compareExports(host, flags string) error {
 	exported := map[string]int{}
 	for _, limit := range []string{"trial", "monthly", "credits", "overage", "metered"} {
-		out, err := s.Try("ssh " + host + " openclaw-edge usage --all -o csv --limit " + limit)
+		out, err := s.Try("ssh " + host + " openclaw-edge usage --all -o csv --limit " + limit + flags)
 		if err != nil {
 			return err
 		}
