@@ -101,7 +101,7 @@ func run(t *testing.T, says string, args ...string) {
 func TestRulesPassPromtool(t *testing.T) {
 	promtool := tier.Tool(t, "promtool")
 	run(t, "SUCCESS", append([]string{promtool, "check", "rules"}, glob(t, "rules/*.yml")...)...)
-	run(t, "SUCCESS", append([]string{promtool, "test", "rules"}, glob(t, "tests/*_test.yml")...)...)
+	passAll(t, promtool, ".")
 }
 
 // Since version 3, Prometheus leaves out a sample that is exactly as old as a range is long. Here ranges are a millisecond shorter: that
@@ -121,7 +121,19 @@ func TestRulesHoldInPrometheus3(t *testing.T) {
 		}
 		write(t, filepath.Join(dir, file), text)
 	}
-	run(t, "SUCCESS", append([]string{promtool, "test", "rules"}, glob(t, filepath.Join(dir, "tests/*_test.yml"))...)...)
+	passAll(t, promtool, dir)
+}
+
+// passAll runs the unit tests of the rules in a directory.
+func passAll(t *testing.T, promtool, dir string) {
+	for _, file := range glob(t, filepath.Join(dir, "tests/*_test.yml")) {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			if out, err := testRules(t, promtool, file); err != nil || !strings.Contains(string(out), "SUCCESS") {
+				t.Errorf("promtool: %v\n%s", err, out)
+			}
+		})
+	}
 }
 
 // The Prometheus configuration in the manual is valid and finds the rules.

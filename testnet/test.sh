@@ -58,13 +58,12 @@ step() {
 
 fail() { failed="$failed $1"; }
 
-# go_test NAME ARGS… runs go test and logs its events. The output of failed tests is printed.
-go_test() {
-	"$log/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- "${@:2}" || fail "$1"
+# run NAME ARGS… runs go test and logs its events. The output of failed tests is printed. It bypasses the cache of results, which does
+# not notice a change in a program that a test starts, and leaves vet to lint.sh.
+run() {
+	"$log/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- \
+		-count=1 -timeout $timeout -vet=off "${@:2}" || fail "$1"
 }
-
-# run is go_test without the cache of results, which does not notice a change in a program that a test starts.
-run() { go_test "$1" -count=1 -timeout $timeout -vet=off "${@:2}"; }
 
 # run_module DIRECTORY ARGS… runs the tests of another Go module.
 run_module() {
@@ -90,7 +89,19 @@ test_check() {
 	[[ -z $failed ]] || finish
 }
 
-test_unit() { OPENCLAW_TIER=unit go_test unit -count=1 ./...; }
+test_unit() { OPENCLAW_TIER=unit run unit ./...; }
+
+# test_compile_ahead compiles the tests of the last steps in the background, with the time that the steps before them spend waiting.
+# Those steps report any error again.
+test_compile_ahead() {
+	local idle='nice -n 19' compile='-export -test -deps'
+	! command -v chrt >/dev/null || idle='chrt --idle 0' # yields the processor at once
+	{
+		$idle go list -C testnet/chart $compile ./... &&
+			$idle go list -C cmd/caddy $compile ./... &&
+			CGO_ENABLED=1 $idle go list -race $compile $(race_packages)
+	} &>/dev/null &
+}
 
 # deferred FIELD PATTERN lists the packages or the names of the tests that test_unit has left to this script.
 deferred() { grep 'runs with bash testnet/test.sh,' "$log/unit.json" | sed -E "s|.*\"$1\":\"($2).*|\1|" | sort -u; }
@@ -116,6 +127,7 @@ test_chart() {
 }
 
 test_caddy() {
+	wait # for test_compile_ahead
 	run_module cmd/caddy
 	bash testnet/lint.sh caddy || fail caddy-lint
 	step current_proxies
@@ -176,8 +188,8 @@ concurrent_packages() {
 	done
 }
 
-test_race() {
-	local packages sequential
+race_packages() {
+	local packages
 	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/internal/clock/refill)$') # the tests of refill run all nodes on one goroutine
 	# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
@@ -185,6 +197,12 @@ test_race() {
 	[[ $OPENCLAW_TIER == full ]] || packages=$(grep -Ev '/node/internal/tests/(billing|reservations|sliding)$' <<<"$packages")
 	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
 	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet.*|node/internal/frontend/page|testnet/.*)$' <<<"$packages")
+	echo "$packages"
+}
+
+test_race() {
+	local packages sequential
+	packages=$(race_packages)
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
 	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages
@@ -221,10 +239,10 @@ finish() {
 }
 
 case $command in
-default) steps='check unit integration clients chart caddy race' ;;
-full) steps='lint packages processes simulator caddy race' ;;
+default) steps='check unit compile_ahead integration clients chart caddy race' ;;
+full) steps='lint compile_ahead packages processes simulator caddy race' ;;
 *) steps=$command ;;
 esac
-case $command in full | packages) use_release_flags ;; esac # the other commands share their build cache with go run and go test
+case $command in default | full | packages) use_release_flags ;; esac # the other commands share their build cache with go run and go test
 for name in tools $steps; do step "$name"; done
 finish
