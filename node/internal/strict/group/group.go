@@ -101,6 +101,7 @@ type Group struct {
 	replayed atomic.Bool
 	used     atomic.Bool // see Use
 	evicted  atomic.Bool // see Rejoin
+	removed  atomic.Bool // the leader has granted this node's request to leave the log
 
 	mu            sync.Mutex // guards the rest; never held during I/O
 	running       bool

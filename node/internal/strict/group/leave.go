@@ -18,7 +18,7 @@ func (g *Group) Leave(givesUpVote bool) {
 	if r := g.replica.Load(); r != nil && givesUpVote {
 		ctx, cancel := context.WithTimeout(context.Background(), Deadline)
 		defer cancel()
-		r.Leave(ctx)
+		g.removed.Store(r.Leave(ctx))
 	}
 }
 
@@ -42,7 +42,8 @@ func (g *Group) beginStop() {
 
 // Retire gives up this node's Raft ID, and reports whether that has been saved to disk. Only then
 // may the node leave the cluster, because the others may found a new log without it, and the nodes
-// that have left must not be able to form a second majority in the old log.
+// that have left must not be able to form a second majority in the old log. It keeps the ID, and
+// reports false, if the others may lack some of its entries.
 func (g *Group) Retire() bool {
 	g.mu.Lock()
 	if !g.running { // the stored log has not been loaded, so this node may be a voter without knowing it
@@ -50,6 +51,11 @@ func (g *Group) Retire() bool {
 		return g.cfg.NonVoter || !g.data.Limiter.HasStrict()
 	}
 	if g.saved.Log.Exists() && !g.isOnlyVoter() {
+		if !g.isDispensable() {
+			g.mu.Unlock()
+			g.cfg.Log.Info("stopping without leaving the cluster, because no other node is known to have the last decisions of strict limits")
+			return false
+		}
 		g.saved.Left = true
 		g.retire()
 	} else if len(g.saved.Seals) > 0 {
@@ -62,6 +68,12 @@ func (g *Group) Retire() bool {
 		g.cfg.Log.Error("stopping without leaving the cluster, because the log of strict limits cannot be written", "err", err)
 	}
 	return err == nil
+}
+
+// isDispensable reports whether the log goes on without this node: the leader has removed it, or
+// leads without a link to it.
+func (g *Group) isDispensable() bool {
+	return g.removed.Load() || g.own.route.Way == Relayed || g.cfg.NonVoter
 }
 
 // isOnlyVoter reports whether this node is the only voter of the log, and no other member could
