@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"encoding/json/jsontext"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/go-faster/jx"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -22,9 +22,10 @@ const maxTakes = 1000
 
 // batch is the body of POST /v1/take, and the working memory for it. It is pooled like call.
 type batch struct {
-	Takes  batchTakes `json:"takes"`
-	Atomic bool       `json:"atomic"`
+	Takes  []batchTake
+	Atomic bool
 
+	decoder jx.Decoder
 	req     decision.Request
 	results []decision.Result
 	all     decision.Result
@@ -144,104 +145,6 @@ func (s *API) writeBatch(w http.ResponseWriter, all *decision.Result, results []
 	return status
 }
 
-// batchTake is one take of a batch.
-type batchTake struct {
-	limit, key string
-	hasKeys    bool
-	args       decision.Args // the keys, and parameters such as cost
-
-	malformed error // the first member that cannot be read
-	invalid   error // a parameter whose value is neither a string nor a number
-}
-
-// batchTakes reads its elements itself, because reflection would cost a third of that.
-type batchTakes []batchTake
-
-func (all *batchTakes) UnmarshalJSONFrom(in *jsontext.Decoder) error {
-	*all = (*all)[:0]
-	start, err := in.ReadToken()
-	switch {
-	case err != nil || start.Kind() == 'n':
-		return err
-	case start.Kind() != '[':
-		return errors.New("takes must be an array")
-	}
-	for previous := ""; in.PeekKind() != ']'; {
-		*all = append(*all, batchTake{})
-		t := &(*all)[len(*all)-1]
-		if err := t.read(in, previous); err != nil {
-			return err
-		}
-		previous = t.limit
-	}
-	_, err = in.ReadToken()
-	return err
-}
-
-// read keeps errors in t, so that they are reported with its index. It allocates no name for the
-// likely limit.
-func (t *batchTake) read(in *jsontext.Decoder, likely string) error {
-	if in.PeekKind() != '{' {
-		t.reject(errors.New("a take must be an object"))
-		return in.SkipValue()
-	}
-	return eachMember(in, func(name string) error {
-		if strings.EqualFold(name, "keys") && in.PeekKind() == '{' {
-			return t.readKeys(in)
-		}
-		raw, err := in.ReadValue()
-		if err == nil {
-			t.reject(t.set(name, raw, likely))
-		}
-		return err
-	})
-}
-
-func (t *batchTake) readKeys(in *jsontext.Decoder) error {
-	t.hasKeys = true
-	return eachMember(in, func(name string) error {
-		raw, err := in.ReadValue()
-		if err == nil {
-			value, invalid := readWord(raw)
-			t.reject(cmp.Or(invalid, t.args.Add(name, value)))
-		}
-		return err
-	})
-}
-
-// set stores any member but an object of keys.
-func (t *batchTake) set(name string, raw jsontext.Value, likely string) (err error) {
-	lower := name
-	if name != "limit" && name != "key" {
-		lower = strings.ToLower(name)
-	}
-	switch {
-	case lower != "limit" && lower != "key" && lower != "keys":
-		f := jsonFieldOf(name, raw)
-		t.invalid = cmp.Or(t.invalid, unreadable(f.invalid, badBody))
-		err = t.args.Add(name, f.value)
-	case raw.Kind() == 'n':
-	case lower == "key":
-		t.key, err = readWord(raw)
-	case lower == "keys":
-		err = errors.New("keys must be an object")
-	case raw.Kind() != '"':
-		err = errors.New("limit must be a string")
-	case string(raw[1:len(raw)-1]) == likely && !strings.Contains(likely, `\`):
-		t.limit = likely
-	default:
-		t.limit, err = readWord(raw)
-	}
-	return err
-}
-
-// reject notes that a take is malformed, unless err is nil.
-func (t *batchTake) reject(err error) {
-	if err != nil && t.malformed == nil {
-		t.malformed = unreadable(err, "invalid JSON (%v); "+batchHelp)
-	}
-}
-
 func (s *API) parseInBatch(req *decision.Request, t *batchTake) error {
 	req.Name, req.Key = t.limit, t.key
 	req.Example = batchExample
@@ -261,43 +164,4 @@ func (s *API) parseInBatch(req *decision.Request, t *batchTake) error {
 // batchExample is decision.Request.Example for a take in a batch.
 func batchExample(_ decision.Op, name string, keys []string) string {
 	return fmt.Sprintf(`{"limit":%q,"keys":{"%s":"…"}}`, name, strings.Join(keys, `":"…","`))
-}
-
-const maxCommas = 8 * maxTakes
-
-func readBatch(w http.ResponseWriter, r *http.Request, in *batch) error {
-	if r.URL.RawQuery != "" {
-		return api.Refuse("a batch does not accept a query; %s", batchHelp)
-	}
-	body := receive(w, r, in.room)
-	if body.err != nil {
-		return body.err
-	}
-	if len(body.data) > maxCommas && commas(body.data) > maxCommas { // to decode 340,000 takes of a megabyte takes 200 ms
-		return api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
-	}
-	if err := readJSON(body.data, in, batchHelp); err != nil {
-		return err
-	}
-	if n := len(in.Takes); n < 1 || n > maxTakes {
-		return api.Refuse("the batch has %d takes; it must have 1 to %d", n, maxTakes)
-	}
-	return nil
-}
-
-// commas counts those outside of strings. A take has two or three, and more if it names keys.
-func commas(text []byte) (n int) {
-	for i, quoted := 0, false; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			quoted = !quoted
-		case ',':
-			if !quoted {
-				n++
-			}
-		}
-	}
-	return n
 }

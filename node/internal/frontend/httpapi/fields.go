@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"net/url"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/go-faster/jx"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -110,43 +113,45 @@ func eachJSONField(body []byte, visit func(field) error) error {
 	if body[0] != '{' {
 		return visit(field{invalid: errors.New("not a JSON object")})
 	}
-	in := jsontext.NewDecoder(bytes.NewBuffer(body), json.DefaultOptionsV1())
-	return eachMember(in, func(name string) error {
-		raw, _ := in.ReadValue() // the text was validated above
-		return visit(jsonFieldOf(name, raw))
-	})
+	return eachMember(jx.DecodeBytes(body), func(name string, raw jsontext.Value) error { return visit(jsonFieldOf(name, raw)) })
 }
 
-// eachMember reads the object that is next in a decoder. visit gets the name of each member, and
-// must read its value.
-func eachMember(in *jsontext.Decoder, visit func(name string) error) error {
-	_, err := in.ReadToken()
-	for err == nil && in.PeekKind() != '}' {
-		var name jsontext.Value
-		if name, err = in.ReadValue(); err == nil {
-			err = visit(memberName(name))
+// eachMember reads the object that is next in a decoder, and calls visit for each member. The
+// decoder is that of package jx, which takes a third of the time of package jsontext.
+func eachMember(in *jx.Decoder, visit func(name string, raw jsontext.Value) error) error {
+	var refused error // kept apart, because the decoder wraps errors
+	err := in.ObjBytes(func(in *jx.Decoder, name []byte) error {
+		raw, err := in.Raw()
+		if err == nil {
+			refused = visit(memberName(name), jsontext.Value(raw))
 		}
-	}
-	if err == nil {
-		_, err = in.ReadToken()
-	}
-	return err
+		return cmp.Or(refused, err)
+	})
+	return cmp.Or(refused, err)
 }
 
-// memberName returns the text of a name. It allocates nothing for the most frequent ones.
-func memberName(name jsontext.Value) string {
+// isAtEnd reports whether a decoder has read the whole body, and that is valid UTF-8.
+func isAtEnd(in *jx.Decoder, body []byte) bool {
+	return errors.Is(in.Skip(), io.EOF) && utf8.Valid(body)
+}
+
+// memberName returns a name as a string. It allocates nothing for the most frequent ones.
+func memberName(name []byte) string {
 	switch string(name) {
-	case `"limit"`:
+	case "limit":
 		return "limit"
-	case `"key"`:
+	case "key":
 		return "key"
-	case `"keys"`:
+	case "keys":
 		return "keys"
-	case `"cost"`:
+	case "cost":
 		return "cost"
+	case "vote":
+		return "vote"
+	case "rater":
+		return "rater"
 	}
-	text, _ := readWord(name)
-	return text
+	return string(name)
 }
 
 // readWord returns the text of a JSON string or number.

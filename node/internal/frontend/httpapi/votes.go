@@ -1,6 +1,10 @@
 package httpapi
 
 import (
+	"cmp"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
 	"math"
 	"net/http"
 	"net/netip"
@@ -8,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/go-faster/jx"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/caller"
@@ -34,14 +40,37 @@ type vote struct {
 	isBound bool
 	counted netip.Addr // the address that pays, if one does
 
-	body   [256]byte // storage for a small body
-	fields ballotBody
+	body    [256]byte // storage for a small body
+	decoder jx.Decoder
+	fields  ballotBody
 }
 
 type ballotBody struct {
 	Vote  int               `json:"vote"`
 	Rater string            `json:"rater"`
 	Keys  map[string]string `json:"keys"`
+}
+
+// read fills a ballot from a body, and reports whether that is well formed.
+func (b *ballotBody) read(in *jx.Decoder, body []byte) bool {
+	in.ResetBytes(body)
+	return eachMember(in, b.set) == nil && isAtEnd(in, body)
+}
+
+func (b *ballotBody) set(name string, raw jsontext.Value) (err error) {
+	isVote, isRater := strings.EqualFold(name, "vote"), strings.EqualFold(name, "rater")
+	switch {
+	case (isVote || isRater) && raw.Kind() == 'n':
+	case isVote:
+		b.Vote, err = strconv.Atoi(string(raw))
+	case isRater && raw.Kind() == '"':
+		b.Rater, err = readWord(raw)
+	case strings.EqualFold(name, "keys"):
+		err = json.Unmarshal(raw, &b.Keys)
+	default:
+		err = errors.ErrUnsupported
+	}
+	return err
 }
 
 // noVote stays in ballotBody.Vote if the field is missing or null.
@@ -98,8 +127,8 @@ func (v *vote) readBallot(rest string) error {
 		return body.err
 	}
 	v.fields = ballotBody{Vote: noVote}
-	if err := readJSON(body.data, &v.fields, ballotHelp); err != nil {
-		return err
+	if !v.fields.read(&v.decoder, body.data) {
+		return cmp.Or[error](readJSON(body.data, new(ballotBody), ballotHelp), api.Refuse("the vote is missing; %s", ballotHelp))
 	}
 	if v.fields.Vote == noVote {
 		return api.Refuse("the vote is missing; %s", ballotHelp)
