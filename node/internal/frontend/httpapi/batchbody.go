@@ -29,11 +29,11 @@ func readBatch(w http.ResponseWriter, r *http.Request, in *batch) error {
 		return api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
 	}
 	if !in.read(body.data) {
-		var shape struct {
+		type batch struct { // only for the message
 			Takes  json.RawMessage `json:"takes"`
 			Atomic bool            `json:"atomic"`
 		}
-		return cmp.Or[error](readJSON(body.data, &shape, batchHelp), api.Refuse("invalid JSON (takes must be an array); %s", batchHelp))
+		return cmp.Or[error](readJSON(body.data, new(batch), batchHelp), api.Refuse("the body must be an object, and its takes an array; %s", batchHelp))
 	}
 	if n := len(in.Takes); n < 1 || n > maxTakes {
 		return api.Refuse("the batch has %d takes; it must have 1 to %d", n, maxTakes)
@@ -77,10 +77,10 @@ func (b *batch) read(body []byte) bool {
 		switch {
 		case !isTakes && !bytes.EqualFold(name, []byte("atomic")):
 			return errors.ErrUnsupported
-		case in.Next() == jx.Null:
-			return in.Null()
 		case isTakes:
 			return b.readTakes(in)
+		case in.Next() == jx.Null:
+			return in.Null()
 		}
 		b.Atomic, err = in.Bool()
 		return err
@@ -91,6 +91,9 @@ func (b *batch) read(body []byte) bool {
 func (b *batch) readTakes(in *jx.Decoder) error {
 	clear(b.Takes)
 	b.Takes = b.Takes[:0]
+	if in.Next() == jx.Null {
+		return in.Null()
+	}
 	previous := ""
 	return in.Arr(func(in *jx.Decoder) error {
 		b.Takes = append(b.Takes, batchTake{})
@@ -118,6 +121,9 @@ func (t *batchTake) read(in *jx.Decoder, likely string) error {
 }
 
 func (t *batchTake) readKeys(object jsontext.Value) error {
+	if t.hasKeys {
+		t.reject(errors.New("keys is repeated"))
+	}
 	t.hasKeys = true
 	return eachMember(jx.DecodeBytes(object), func(name string, raw jsontext.Value) error {
 		value, invalid := readWord(raw)

@@ -164,6 +164,7 @@ func receive(w http.ResponseWriter, r *http.Request, room []byte) (body received
 		} else {
 			body.data, body.err = readBody(w, r)
 		}
+		body.data = bytes.TrimPrefix(body.data, []byte("\ufeff")) // the byte order mark of a saved file
 	}
 	return body
 }

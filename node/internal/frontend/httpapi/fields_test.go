@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
+	"net/http/httptest"
 	"reflect"
 	"strings"
 	"testing"
@@ -13,7 +15,7 @@ import (
 // A batch is well formed exactly if package json accepts it, and both read the same from it.
 func FuzzBatchBody(f *testing.F) {
 	const take = `{"limit":"a","key":"\u00e9\ud800","keys":{"b":1e3},"cost":[{}]}`
-	for _, rest := range []string{`}`, ` , "Atomic" : true } `, `,"atomic":null}`, `,"atomic":1}`, `,"other":1}`, `,}`, `}{}`, `}"`, `}t`, "}\x00", ``} {
+	for _, rest := range []string{`}`, ` , "Atomic" : true } `, `,"atomic":null}`, `,"atomic":1}`, `,"takes":null}`, `,"other":1}`, `,}`, `}{}`, `}"`, `}t`, "}\x00", ``} {
 		f.Add(`{"takes":[` + take + `, 1]` + rest)
 	}
 	for _, takes := range []string{`null`, `{}`, `[01]`, `[-]`, `[1,]`, `[{"key":"\x"}]`, "[{\"\n\":1}]", "[\"\xff\"]"} {
@@ -44,8 +46,13 @@ func FuzzBallotBody(f *testing.F) {
 		f.Add(`{"vote":1, "Rater" : ` + rater + `}`)
 	}
 	f.Fuzz(func(t *testing.T, body string) {
-		got, want := ballotBody{Vote: noVote}, ballotBody{Vote: noVote}
-		isValid := decodesStrictly(body, &want)
+		var fields struct {
+			Vote  *int
+			Rater string
+			Keys  map[string]string
+		}
+		isValid := decodesStrictly(body, &fields)
+		got, want := ballotBody{Vote: noVote}, ballotBody{*cmp.Or(fields.Vote, new(noVote)), fields.Rater, fields.Keys}
 		if got.read(new(jx.Decoder), []byte(body)) != isValid {
 			t.Fatalf("well formed: %v, want %v", !isValid, isValid)
 		}
@@ -60,4 +67,15 @@ func decodesStrictly(body string, v any) bool {
 	dec.DisallowUnknownFields()
 	isText := utf8.ValidString(body) && json.Valid([]byte(body))
 	return isText && strings.TrimSpace(body) != "null" && dec.Decode(v) == nil
+}
+
+func TestABatchMayStartWithAByteOrderMarkButNotRepeatKeys(t *testing.T) {
+	var in batch
+	body := "\ufeff" + `{"takes":[{"keys":{"a":"b"}},{"keys":{"a":"b"},"keys":{"c":"d"}}]}`
+	if err := readBatch(httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/take", strings.NewReader(body)), &in); err != nil {
+		t.Fatal(err)
+	}
+	if once, twice := in.Takes[0].malformed, in.Takes[1].malformed; once != nil || twice == nil {
+		t.Errorf("one object of keys: %v; two: %v", once, twice)
+	}
 }

@@ -60,7 +60,9 @@ func (b *ballotBody) read(in *jx.Decoder, body []byte) bool {
 func (b *ballotBody) set(name string, raw jsontext.Value) (err error) {
 	isVote, isRater := strings.EqualFold(name, "vote"), strings.EqualFold(name, "rater")
 	switch {
-	case (isVote || isRater) && raw.Kind() == 'n':
+	case isRater && raw.Kind() == 'n':
+	case isVote && raw.Kind() == 'n':
+		b.Vote = noVote
 	case isVote:
 		b.Vote, err = strconv.Atoi(string(raw))
 	case isRater && raw.Kind() == '"':

@@ -53,7 +53,8 @@ func (g *Group) Retire() bool {
 	if g.saved.Log.Exists() && !g.isOnlyVoter() {
 		if !g.isDispensable() {
 			g.mu.Unlock()
-			g.cfg.Log.Info("stopping without leaving the cluster, because no other node is known to have the last decisions of strict limits")
+			g.cfg.Log.Info("stopping without leaving the cluster, because no leader of strict limits has confirmed that they work without this node; " +
+				"if it does not return, remove it with openclaw-edge forget")
 			return false
 		}
 		g.saved.Left = true
