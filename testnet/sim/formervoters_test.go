@@ -135,8 +135,12 @@ func TestAFormerVoterIsNamedUntilItIsForgotten(t *testing.T) {
 func TestAnEmptyNodeKeepsWaitingForTheFormerVotersOfItsSource(t *testing.T) {
 	playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 		c.mustRedeem(c.Machines[0], "ann")
-		voters := c.endAsElection(c.Stop, true)
-		lagging, empty := voters[2], c.Add("r")
+		var lagging *sim.Machine // the last to stop, which has seen the others leave
+		c.endAsElection(func(m *sim.Machine) { lagging = m; c.Stop(m) }, false)
+		for _, name := range []string{"snapshots", "journal", "journal.manifest"} {
+			must(t, os.RemoveAll(filepath.Join(lagging.Dir(), name)))
+		}
+		empty := c.Add("r")
 		c.startWith(lagging)
 		c.startWith(empty, lagging)
 		c.sleep(15 * time.Second)

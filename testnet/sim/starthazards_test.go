@@ -162,14 +162,14 @@ func TestNodesThatStoppedTogetherDoNotEachStartAsTheCluster(t *testing.T) {
 		}
 		c.sleep(15 * time.Second)
 		for _, m := range all {
-			c.take(m.Node, "offer", "ann", 1)
+			if c.take(m.Node, "offer", "ann", 1).Allowed {
+				t.Errorf("%s decides alone", m.Name)
+			}
 		}
-		c.wantWaiting(all[0], "several voters stopped together")
-		for _, m := range all[1:] {
-			c.stop(m)
-			must(t, all[0].Node.Forget(m.Name, true))
+		c.HealAll()
+		for _, m := range all {
+			c.awaitDecision(m)
 		}
-		c.awaitDecision(all[0])
 	})
 }
 
