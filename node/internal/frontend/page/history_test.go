@@ -204,15 +204,17 @@ func (d desk) get(path string, body any) {
 	}
 }
 
-// submit opens the dialog of the first control for an action, fills it in, and confirms it.
+// submit opens the dialog of the first control for an action, fills it in, and confirms it. One
+// script does all of that, because a dialog sends nothing if a refresh has changed its customer.
 func (d desk) submit(action string, fields map[string]any) {
 	d.t.Helper()
 	d.Until("it offers "+action, visible(`[data-action="`+action+`"]`))
-	d.run(fmt.Sprintf(`[...document.querySelectorAll('[data-action=%q]')].find((e) => e.checkVisibility()).click()`, action))
+	steps := []string{fmt.Sprintf(`[...document.querySelectorAll('[data-action=%q]')].find((e) => e.checkVisibility()).click()`, action)}
 	for name, value := range fields {
-		d.run(fmt.Sprintf(`{ const e = document.querySelector('#sure [name=%q]'); e.value = %q; e.dispatchEvent(new Event("change")) }`, name, fmt.Sprint(value)))
+		steps = append(steps, fmt.Sprintf(`{ const e = document.querySelector('#sure [name=%q]'); e.value = %q; e.dispatchEvent(new Event("change")) }`, name, fmt.Sprint(value)))
 	}
-	d.run(`document.querySelector("#receipt").hidden = true; document.querySelector("#sure .primary").click()`)
+	steps = append(steps, `document.querySelector("#receipt").hidden = true`, `document.querySelector("#sure .primary").click()`)
+	d.run(strings.Join(steps, ";"))
 }
 
 // play makes a change. After an outage, the customer makes a request and a colleague changes the plan,

@@ -140,6 +140,7 @@ func TestAConfirmedChangeEndsTheRetriesThatWouldUndoIt(t *testing.T) {
 	lose("block", abuse)
 	d.submit("unblock", nil)
 	d.Until("the block cannot be retried", chromium.Says("#receipt", "Unblocked")+" && "+chromium.Says("#unconfirmed", "cannot be retried")+" && !"+visible(`[data-notice="retry"]`))
+	d.Until("the same block is offered again", "!"+visible(`[data-action="unblock"]`))
 	d.submit("block", abuse)
 	d.takeUntil(http.StatusForbidden, 0, "monthly", "org=acme")
 
