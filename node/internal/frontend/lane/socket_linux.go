@@ -3,6 +3,8 @@ package lane
 import (
 	"io"
 	"net"
+	"runtime"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -79,6 +81,7 @@ type socket struct {
 	fd         uintptr
 	reads      uint64
 	seemsEmpty bool
+	hurried    int // how many more writes go ahead without yielding
 }
 
 func (s *socket) Read(b []byte) (int, error) {
@@ -119,6 +122,7 @@ func (s *socket) Write(b []byte) (int, error) {
 	if !s.direct {
 		return s.Conn.Write(b)
 	}
+	s.gather()
 	n, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, s.fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
 	if errno != 0 {
 		n = 0
@@ -128,4 +132,29 @@ func (s *socket) Write(b []byte) (int, error) {
 	}
 	more, err := s.Conn.Write(b[n:]) // blocks until the rest is written, or returns the error
 	return int(n) + more, err
+}
+
+// turns advances whenever a socket of the process is about to write.
+var turns atomic.Uint64
+
+const (
+	longYield     = 5 * time.Millisecond // half of the scheduler's time slice
+	hurriedWrites = 64                   // writes without a yield, after one that was useless or long
+)
+
+// gather lets the other connections that have a request compute their responses first, so that all
+// are written in a row. A proxy that waits for several is then woken once, and the writer pays for
+// each wake-up. But a yield can wake an idle thread, or put the response behind background work. So
+// a socket that was alone, or waited long, stops yielding for a while.
+func (s *socket) gather() {
+	mine := turns.Add(1)
+	if s.hurried > 0 {
+		s.hurried--
+		return
+	}
+	start := time.Now()
+	runtime.Gosched()
+	if turns.Add(1) == mine+1 || time.Since(start) > longYield {
+		s.hurried = hurriedWrites
+	}
 }

@@ -5,7 +5,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
+	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -91,4 +95,49 @@ func TestAHandlerLearnsWhetherItsConnectionIsOpen(t *testing.T) {
 	if <-isOpen {
 		t.Error("a closed connection is reported as open")
 	}
+}
+
+func TestBusyConnectionsWriteInARow(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) { // no time passes during a yield, so none is long
+		var (
+			mu     sync.Mutex
+			events []string
+			all    sync.WaitGroup
+		)
+		note := func(event string) {
+			mu.Lock()
+			defer mu.Unlock()
+			events = append(events, event)
+		}
+		for range 32 {
+			all.Go(func() {
+				var s socket
+				for range 8 {
+					note("compute")
+					s.gather()
+					note("write")
+					time.Sleep(time.Millisecond) // until the next request, which arrives on all connections at once
+				}
+			})
+		}
+		all.Wait()
+		if runs := len(slices.Compact(slices.Clone(events))); runs > len(events)/2 {
+			t.Errorf("%d events form %d runs; want long runs of writes", len(events), runs)
+		}
+	})
+}
+
+func TestALoneConnectionSeldomYields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s socket
+		const writes = 1000
+		before := turns.Load()
+		for range writes {
+			s.gather()
+		}
+		if yields := turns.Load() - before - writes; yields > writes/10 {
+			t.Errorf("%d yields in %d writes", yields, writes)
+		}
+	})
 }
