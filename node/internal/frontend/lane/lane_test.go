@@ -292,6 +292,23 @@ func TestALargeResponseMustBeReadWithinTheTimeout(t *testing.T) {
 	})
 }
 
+// The time that a client takes to read a response does not count against its next request.
+func TestASlowReaderGetsAllResponsesOfItsPipeline(t *testing.T) {
+	for cut := range len(take) {
+		synctest.Test(t, func(t *testing.T) {
+			_, client := piped(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "done") })
+			response := make([]byte, maxKept)
+			for _, sent := range []string{take + take[:cut], take[cut:] + take[:cut], take[cut:]} {
+				io.WriteString(client, sent)
+				time.Sleep(10 * time.Second)
+				if _, err := client.Read(response); err != nil {
+					t.Fatalf("with %d bytes of the next request: %v", cut, err)
+				}
+			}
+		})
+	}
+}
+
 type noListener struct{ net.Listener }
 
 func (noListener) Close() error { return nil }

@@ -114,6 +114,9 @@ func (s *session) take(n int, err error) bool {
 				return false
 			}
 			s.in.next()
+			if len(s.in.buf) > 0 {
+				now = s.now() // the write may have waited for the client
+			}
 		}
 	}
 }
@@ -206,7 +209,7 @@ func (d *deadline) restart() { d.until, d.begun = time.Time{}, false }
 
 // set updates the deadline before a read, and reports whether that succeeded. halfway means that
 // part of a request has been received. Such a request, and the first one on a connection, gets
-// Config.Timeout. Otherwise Config.Idle applies.
+// Config.Timeout. Otherwise Config.Idle applies, as it does to writes.
 func (d *deadline) set(now time.Time, halfway bool) bool {
 	switch first := d.until.IsZero(); {
 	case d.begun:
@@ -219,7 +222,7 @@ func (d *deadline) set(now time.Time, halfway bool) bool {
 		d.until = now.Add(d.Idle)
 	}
 	d.early = false
-	return d.c.SetDeadline(d.until) == nil
+	return d.c.SetReadDeadline(d.until) == nil && d.c.SetWriteDeadline(now.Add(d.Idle)) == nil
 }
 
 // begun is a connection that is handed to net/http. Its Read first returns the bytes that the fast
