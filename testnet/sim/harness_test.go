@@ -25,12 +25,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// sample lists the tests that run below the full tier: two partitions, and the main kinds of random history.
+// sample lists the tests that run below the full tier: two partitions, a stop, and the main kinds of random history.
 var sample = []string{
 	"TestThreeNodesAndAPartition", "TestOneOfThreeIsCutOff", "TestSimulation", "TestQuotasAndGroups", "TestUsageEqualsTheLedger",
 	"TestStrictLimitsHoldUnderRandomFaults", "TestStrictLimitsHoldWhenNodesStart", "TestStrictHistoriesAreLinearizable",
 	"TestReplacingAllNodesOverSlowLinksLosesNothing", "TestASlowStoreLosesNothing", "TestSlowDisksLoseNothing",
 	"TestStartsWithoutTheStore", "TestStartsWithoutTheOnlyCopy", "TestWhatWasAcknowledgedSurvives",
+	"TestAVoterWithoutTCPDoesNotOutliveTheOthers",
 }
 
 // play runs a story in virtual time, on links of 5 ms.

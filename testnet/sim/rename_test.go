@@ -45,6 +45,14 @@ func (f *fleet) wantOperator(m *sim.Machine, missing ...*sim.Machine) {
 	}
 }
 
+// outwaitSuspicion gives a successor time while sidecars may consider its predecessor alive.
+func (f *fleet) outwaitSuspicion(successor *sim.Machine, sidecars []*sim.Machine) {
+	const longest = 36 * time.Second // in memberlist, 24 probe intervals if no other node confirms it
+	for end := f.Now() + longest; len(sidecars) > 0 && f.Now() < end && !f.decides(successor); {
+		f.sleep(100 * time.Millisecond)
+	}
+}
+
 func TestARenamedSingleNodeSucceedsItself(t *testing.T) {
 	for _, how := range []string{"same address", "new address", "same address, sidecars", "new address, sidecars", "lists itself", "older file", "older file, sidecars"} {
 		t.Run(how, func(t *testing.T) {
@@ -71,6 +79,7 @@ func TestARenamedSingleNodeSucceedsItself(t *testing.T) {
 					} else {
 						f.startWith(m)
 					}
+					f.outwaitSuspicion(m, apps)
 					f.recover()
 					f.want(append([]*sim.Machine{m}, apps...), 1+len(apps), m)
 					f.mustTake(m, "offer", fmt.Sprint(i), 1, false)
