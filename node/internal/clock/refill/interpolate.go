@@ -41,8 +41,8 @@ func (r *Clock) InterpolateLocal() crdt.Instant {
 }
 
 // Overtake makes Interpolate go on from a peer's reading, if that is later. Headers keep the clocks
-// only within a tick of each other, and on a node that is behind, a bucket that a peer keeps using
-// would never refill.
+// only within two ticks of each other, and on a node that is behind, a bucket that a peer keeps
+// using would never refill.
 func (r *Clock) Overtake(p crdt.Policy, reading crdt.Instant) {
 	a := r.anchor.Load()
 	if a == nil {

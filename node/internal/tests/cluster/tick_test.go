@@ -84,6 +84,8 @@ func TestQuickBucketsInACluster(t *testing.T) {
 					t.Errorf("%s, %s: %d takes were allowed in 5 s, at a rate of %d", policy, key, allowed, rate)
 				}
 			}
+			// A node that is behind may deny while it overtakes the peers' first marks (limit L2).
+			send("paced", 12, 8*time.Millisecond)
 			if allowed := send("paced", 300, 8*time.Millisecond); allowed != 300 {
 				t.Errorf("%s: %d of 300 takes within the rate were allowed", policy, allowed)
 			}
