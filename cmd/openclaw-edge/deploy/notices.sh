@@ -10,7 +10,7 @@ goroot=$(go env GOROOT)
 goversion=$(go env GOVERSION)
 
 # One line for each package and embedded file: MODULE@VERSION|ROOT OF THE MODULE|PATH. Only our own module has no version.
-linked=$(go list -deps -f '{{$module := "std@'"$goversion|$goroot"'"}}
+linked=$(go list -buildvcs=false -deps -f '{{$module := "std@'"$goversion|$goroot"'"}}
 	{{- with .Module}}{{$module = print .Path "@" .Version "|" .Dir}}{{end}}
 	{{- $module}}|{{.Dir}}{{range .EmbedFiles}}{{"\n"}}{{$module}}|{{$.Dir}}/{{.}}{{end}}' "$@")
 

@@ -16,7 +16,10 @@ import (
 // noticesFile is where packages and the image have the output of notices.sh.
 const noticesFile = "/usr/share/licenses/openclaw-edge/THIRD_PARTY_NOTICES.txt"
 
+// Like the build context of the image, it has only a part of a Git repository.
 const programWithDependencies = `
+-- .git/HEAD --
+ref: refs/heads/main
 -- go.mod --
 module example.com/program
 go 1.27.0
@@ -51,6 +54,7 @@ unwanted
 
 func TestNoticesCoverWhatIsLinked(t *testing.T) {
 	tier.Tool(t, "bash")
+	t.Setenv("GOFLAGS", "-buildvcs=auto") // Go's default, which the test script turns off
 	dir := filepath.Join(t.TempDir(), "a clone")
 	if err := txtar.Write(txtar.Parse([]byte(programWithDependencies)), dir); err != nil {
 		t.Fatal(err)
