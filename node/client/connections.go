@@ -71,7 +71,8 @@ func (c *connections) newPool(cfg Config, size, budget int) *http.Transport {
 			return nil, err
 		}
 		host, _, _ := net.SplitHostPort(address)
-		return &countedConn{Conn: conn, uncount: sync.OnceFunc(func() { c.sockets.Add(-1) }), timeouts: c.timeoutsOf(host)}, nil
+		timeouts := c.timeoutsOf(host)
+		return &countedConn{Conn: conn, uncount: sync.OnceFunc(func() { c.sockets.Add(-1) }), timeouts: timeouts, expected: timeouts.Load()}, nil
 	}
 	secure := cfg.TLS.Clone()
 	if secure != nil {
@@ -96,7 +97,7 @@ type countedConn struct {
 	uncount func()
 
 	timeouts *atomic.Int64 // of its host
-	expected atomic.Int64  // 1 more than their number at the first write
+	expected int64         // their number when this connection was opened
 }
 
 // timeoutsOf returns a new counter each time for an IP address, which cannot move.
@@ -112,8 +113,7 @@ func (c *connections) timeoutsOf(host string) *atomic.Int64 {
 // a former address too. net/http then repeats the request, and has no way to close the idle
 // connections of one host.
 func (c *countedConn) Write(b []byte) (int, error) {
-	now := c.timeouts.Load() + 1
-	if !c.expected.CompareAndSwap(0, now) && c.expected.Load() != now {
+	if c.timeouts.Load() != c.expected {
 		return 0, net.ErrClosed
 	}
 	return c.Conn.Write(b)
