@@ -22,7 +22,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.long && 330 || 60 }}
+    timeout-minutes: ${{ inputs.long && 330 || 120 }}
     strategy:
       fail-fast: false
       matrix:
