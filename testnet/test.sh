@@ -16,7 +16,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-stages='packages|processes|simulator|race|lint|caddy'
+stages='packages|processes|stories|simulator|race|lint|caddy'
 command=${1:-default}
 known="^(default|check|full|all|$stages)\$"
 case $command in
@@ -32,7 +32,7 @@ if [[ $command == all || ($command == default && -n ${OPENCLAW_LONG-}) ]]; then 
 
 source testnet/tools.sh
 require_go
-case $command in default | full | race) require_c_compiler ;; esac
+case $command in default | full | stories | simulator | race) require_c_compiler ;; esac
 
 export OPENCLAW_TIER=full
 if [[ $command == default ]]; then OPENCLAW_TIER=integration; fi
@@ -40,8 +40,13 @@ timeout=1h # of each package
 [[ -z ${OPENCLAW_LONG-} ]] || timeout=5h
 
 log=$(mktemp -d)
-trap 'wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
-failed=
+beside=   # the process IDs of the steps that run beside the others
+compiler= # the process ID of test_compile_ahead
+trap 'kill $beside 2>/dev/null || true; wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
+
+idle='nice -n 19'
+! command -v chrt >/dev/null || idle='chrt --idle 0' # yields the processor at once
+priority=                                            # precedes each go test
 
 if [[ -n $program ]]; then
 	[[ $program == explore ]] || shift # only explore has several commands
@@ -56,12 +61,14 @@ step() {
 	"test_$1"
 }
 
-fail() { failed="$failed $1"; }
+fail() { printf ' %s' "$1" >>"$log/failed"; }
+
+has_failed() { [[ -s $log/failed ]]; }
 
 # run NAME ARGS… runs go test and logs its events. The output of failed tests is printed. It bypasses the cache of results, which does
 # not notice a change in a program that a test starts, and leaves vet to lint.sh.
 run() {
-	"$log/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- \
+	$priority "$log/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- \
 		-count=1 -timeout $timeout -vet=off "${@:2}" || fail "$1"
 }
 
@@ -84,9 +91,9 @@ test_check() {
 	tests=$(awk '/^\./ {print $2}' testnet/checks.txt)
 	run lists -run "$(any_of $tests)" $(awk '/^\./ {print $1}' testnet/checks.txt)
 	for name in $tests; do
-		[[ -n $failed ]] || grep -q "\"Test\":\"$name\"" "$log/lists.json" || fail "testnet/checks.txt, as $name does not exist"
+		has_failed || grep -q "\"Test\":\"$name\"" "$log/lists.json" || fail "testnet/checks.txt, as $name does not exist"
 	done
-	[[ -z $failed ]] || finish
+	! has_failed || finish
 }
 
 test_unit() { OPENCLAW_TIER=unit run unit ./...; }
@@ -94,13 +101,32 @@ test_unit() { OPENCLAW_TIER=unit run unit ./...; }
 # test_compile_ahead compiles the tests of the last steps in the background, with the time that the steps before them spend waiting.
 # Those steps report any error again.
 test_compile_ahead() {
-	local idle='nice -n 19' compile='-export -test -deps'
-	! command -v chrt >/dev/null || idle='chrt --idle 0' # yields the processor at once
+	local compile='-export -test -deps'
 	{
 		$idle go list -C testnet/chart $compile ./... &&
 			$idle go list -C cmd/caddy $compile ./... &&
 			CGO_ENABLED=1 $idle go list -race $compile $(race_packages)
 	} &>/dev/null &
+	compiler=$!
+}
+
+# test_beside starts the steps of full that need not wait for the others. The stories and the simulator compute for an hour and have no
+# deadlines, so they get the time that the tests on the real clock spend waiting. The chart's tests mostly wait for Kubernetes.
+test_beside() {
+	{
+		priority=$idle timeout=5h
+		step simulator_tests
+		step stories
+	} &
+	beside=$!
+	step chart &
+	beside="$beside $!"
+}
+
+test_join() {
+	local pid
+	for pid in $beside; do wait "$pid" || fail beside; done
+	beside=
 }
 
 # deferred FIELD PATTERN lists the packages or the names of the tests that test_unit has left to this script.
@@ -127,7 +153,7 @@ test_chart() {
 }
 
 test_caddy() {
-	wait # for test_compile_ahead
+	[[ -z $compiler ]] || wait $compiler || true
 	run_module cmd/caddy
 	bash testnet/lint.sh caddy || fail caddy-lint
 	step current_proxies
@@ -156,12 +182,21 @@ test_lint() {
 	step chart
 }
 
+situations='^Test(Generated|Recorded)Situations$' # of the alerts, which promtool evaluates on simulated nodes
+
+test_stories() {
+	run stories ./node/internal/tests/...
+	run situations -run "$situations" ./alerts
+	race stories-race $(race_packages | grep /node/internal/tests/)
+}
+
 test_packages() {
 	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/internal/frontend/page|testnet/internal/(clients|frameworks))$'
-	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/(production|released)|sim)$')
+	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/(production|released)|sim)$|/node/internal/tests/')
 	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
 	# These have deadlines on the real clock, and some of their tests compile a release. So they run one at a time.
-	run real-time -p 1 -skip '^TestDrill$' $(grep -E "$real_time" <<<"$packages")
+	run real-time -p 1 $(grep -E "$real_time" <<<"$packages" | grep -v '/alerts$')
+	run alerts -skip "^TestDrill\$|$situations" ./alerts
 }
 
 test_processes() {
@@ -172,7 +207,17 @@ test_processes() {
 }
 
 test_simulator() {
+	step simulator_tests
+	step pairs
+}
+
+test_simulator_tests() {
+	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
 	run simulator ./testnet/sim
+	race simulator-race -run "$sample" ./testnet/sim
+}
+
+test_pairs() {
 	go run ./testnet/internal/explore pairs 16 '^Test(Simulation|StrictLimitsHoldWhenNodesStart|UsageEqualsTheLedger|NodesMatchModel)$' || fail pairs
 }
 
@@ -201,18 +246,16 @@ race_packages() {
 }
 
 test_race() {
-	local packages sequential
+	local packages stories= sequential
 	packages=$(race_packages)
+	[[ $OPENCLAW_TIER == full ]] || stories=$(grep /node/internal/tests/ <<<"$packages") # they take longest, so they start first
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
-	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages
-
-	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
-	[[ $OPENCLAW_TIER != full ]] || race simulator-race -run "$sample" ./testnet/sim
+	race race -skip "$sequential" $stories $(grep -v /node/internal/tests/ <<<"$packages")
 }
 
 test_tools() {
-	if [[ $command != simulator ]]; then # it needs only Go
+	if [[ $command != simulator ]]; then # it needs no other tools
 		if [[ $command == check ]]; then install_linters; else install_tools; fi &
 		export TESTNET_BINARIES=$log/bin # see testnet/process
 		mkdir "$TESTNET_BINARIES"
@@ -230,8 +273,8 @@ finish() {
 	"$log/gotestsum" tool slowest --threshold 1s <"$log/all" | awk 'NR <= 10' # head would end it early, and with it this script
 	echo '== tests that lack a tool, root or the history'
 	sed -nE 's/.*"Test":"([^"]+)".*\.go:[0-9]+: (optional: .*|.*provides what is missing|.*its whole history.*)\\n".*/\1: \2/p' "$log/all" | sort -u
-	if [[ -n $failed ]]; then
-		echo "FAIL:$failed ($SECONDS s)"
+	if has_failed; then
+		echo "FAIL:$(cat "$log/failed") ($SECONDS s)"
 		exit 1
 	fi
 	echo "PASS ($SECONDS s)"
@@ -240,7 +283,7 @@ finish() {
 
 case $command in
 default) steps='check unit compile_ahead integration clients chart caddy race' ;;
-full) steps='lint compile_ahead packages processes simulator caddy race' ;;
+full) steps='check compile_ahead beside clients packages processes caddy race pairs join' ;;
 *) steps=$command ;;
 esac
 case $command in default | full | packages) use_release_flags ;; esac # the other commands share their build cache with go run and go test

@@ -26,7 +26,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [packages, processes, simulator, race, lint, caddy]
+        stage: [packages, processes, stories, simulator, race, lint, caddy]
     # The test script installs Debian 12's packages as root. Its partition and image tests create network namespaces and containers.
     container:
       image: golang:1.27-bookworm
