@@ -12,6 +12,7 @@
 //	customers.go        plans, blocks, overrides and erasures
 //	expiry.go           overrides that end
 //	edits.go            reloads, and the data that they set aside
+//	stranded.go         settlements of reservations whose limit was changed or removed
 //	window_takeover.go  usage that moves between windows that start in the same minute
 //	grants.go           top-ups
 //	decide.go           the decision order, and what a decision takes and counts
