@@ -40,9 +40,8 @@ timeout=1h # of each package
 [[ -z ${OPENCLAW_LONG-} ]] || timeout=5h
 
 log=$(mktemp -d)
-beside=   # the process IDs of the steps that run beside the others
-compiler= # the process ID of test_compile_ahead
-trap 'kill $beside 2>/dev/null || true; wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
+beside= idler= compiler= # the process IDs of the steps that run in the background
+trap 'kill $beside $idler 2>/dev/null || true; wait; rm -rf "$log"' EXIT # waiting keeps a package manager from being interrupted
 
 idle='nice -n 19'
 ! command -v chrt >/dev/null || idle='chrt --idle 0' # yields the processor at once
@@ -115,18 +114,28 @@ test_compile_ahead() {
 test_beside() {
 	{
 		priority=$idle timeout=5h
-		step simulator_tests
 		step stories
+		step simulator_tests
 	} &
-	beside=$!
-	step chart &
+	idler=$!
+	start_beside chart
+}
+
+start_beside() {
+	step "$1" &
 	beside="$beside $!"
 }
 
+# test_join waits for the steps of start_beside.
 test_join() {
 	local pid
 	for pid in $beside; do wait "$pid" || fail beside; done
 	beside=
+}
+
+test_join_idle() {
+	wait $idler || fail idle
+	idler=
 }
 
 # deferred FIELD PATTERN lists the packages or the names of the tests that test_unit has left to this script.
@@ -191,18 +200,23 @@ test_stories() {
 }
 
 test_packages() {
-	local packages real_time='/(alerts|cmd/openclaw-edge(/deploy)?|node/internal/frontend/page|testnet/internal/(clients|frameworks))$'
-	packages=$(go list ./... | grep -Ev '/testnet/(process|release|internal/(production|released)|sim)$|/node/internal/tests/')
-	run packages -p 4 $(grep -Ev "$real_time" <<<"$packages")
-	# These have deadlines on the real clock, and some of their tests compile a release. So they run one at a time.
-	run real-time -p 1 $(grep -E "$real_time" <<<"$packages" | grep -v '/alerts$')
+	local packages computing='/(cmd/openclaw-edge(/deploy)?|node/internal/frontend/page)$' waiting='/testnet/internal/(clients|frameworks)$'
+	packages=$(go list ./... | grep -Ev '/(alerts|testnet/(process|release|internal/(production|released)|sim))$|/node/internal/tests/')
+	run packages -p 4 $(grep -Ev "$computing|$waiting" <<<"$packages")
+	# The rest have deadlines on the real clock, so they run one at a time.
+	run computing -p 1 $(grep -E "$computing" <<<"$packages")
+	[[ $command != full ]] || start_beside production
+	run waiting -p 1 $(grep -E "$waiting" <<<"$packages")
 	run alerts -skip "^TestDrill\$|$situations" ./alerts
 }
+
+# Its callers have their default timeouts, so no step that computes much may run beside it, except at idle priority.
+test_production() { run production ${1+"$@"} ./testnet/internal/production; }
 
 test_processes() {
 	run last-release ./testnet/internal/released # compiles it, so that the next tests need not
 	run processes -p 2 -parallel 4 ${1+"$@"} ./testnet/release ./testnet/process
-	run production ${1+"$@"} ./testnet/internal/production # its callers have their default timeouts, so it runs alone
+	[[ $command == full ]] || test_production ${1+"$@"}
 	run drill -run '^TestDrill$' ./alerts # its scrapes time out after 500 ms, so it runs alone
 }
 
@@ -283,7 +297,7 @@ finish() {
 
 case $command in
 default) steps='check unit compile_ahead integration clients chart caddy race' ;;
-full) steps='check compile_ahead beside clients packages processes caddy race pairs join' ;;
+full) steps='check compile_ahead beside clients packages join processes caddy race pairs join_idle' ;;
 *) steps=$command ;;
 esac
 case $command in default | full | packages) use_release_flags ;; esac # the other commands share their build cache with go run and go test
