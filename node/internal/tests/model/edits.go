@@ -155,6 +155,23 @@ func (m *Model) MayHaveKeptRates(before *Model) {
 	}
 }
 
+// MayHaveKeptWindows is MayHaveKeptRates for the windows shorter than a minute, on nodes that went
+// on running with the old config. If an old or a new window has ended meanwhile, it is unknown
+// whether that cleared the usage.
+func (m *Model) MayHaveKeptWindows(before *Model) {
+	ended := func(l *Limit) bool { return l.Carries() && l.ResetsBetween(before.Now, m.Now) }
+	for id, was := range before.buckets {
+		b := m.buckets[id]
+		old, l := before.Config.Limit(id.Limit), m.Config.Limit(id.Limit)
+		if b == nil || old.Window == l.Window || !l.UsesRefillClock() {
+			continue
+		}
+		if (ended(old) || ended(l)) && m.Tolerates(Downtime) {
+			b.Margin += was.Used + was.Margin
+		}
+	}
+}
+
 // catchUp records that the refill clock now follows the clock of strict limits. That clock loses no
 // time in restarts, so the refill clock may jump ahead by up to m.behind.
 func (m *Model) catchUp() {

@@ -244,6 +244,7 @@ func (w *world) restartOneWith(change, file string, cfg model.Config) {
 	w.model.Reload(cfg)
 	w.startAgain()
 	w.model.MayHaveKeptRates(before)
+	w.model.MayHaveKeptWindows(before)
 	w.check(w.cluster.configure(file))
 }
 

@@ -28,6 +28,24 @@ func TestEditByRestartKeepsUsageThatFollowsAnErasureInOneShortWindow(t *testing.
 	})
 }
 
+// The peers learn of the edit half a second after the start, and keep the old window until then.
+func TestEditByRestartMayReachPeersAfterTheNewShortWindowHasEnded(t *testing.T) {
+	for down := time.Duration(0); down < 3*time.Second; down += 750 * time.Millisecond {
+		playFound(t, 3, []model.Limit{quota("a", 5, "10s", "")}, func(s scenario) {
+			s.stopAll()
+			s.startAllAfter(40*24*time.Hour + down) // see atEachPhase
+			s.pause(untilNext(30 * time.Second))
+			s.take(5)
+			s.sleep(untilNext(3*time.Second) - 450*time.Millisecond) // the stop takes most of that
+			cfg := s.model.Config.Clone()
+			cfg.Limit(s.name).Window = "3s"
+			s.version++
+			s.restartOneWith("a window of 3s", configFile(cfg, s.version), cfg)
+			s.takeInNextWindows()
+		})
+	}
+}
+
 func TestWaitCountsEachShortWindowBeforeAndAfterAnOverrideEnds(t *testing.T) {
 	playFound(t, 1, []model.Limit{quota("a", 3, "10s", "")}, func(s scenario) {
 		s.pause(7 * time.Second)
