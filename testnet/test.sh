@@ -200,7 +200,7 @@ test_stories() {
 }
 
 test_packages() {
-	local packages computing='/(cmd/openclaw-edge(/deploy)?|node/internal/frontend/page)$' waiting='/testnet/internal/(clients|frameworks)$'
+	local packages computing='/(cmd/openclaw-(edge|edge/deploy|testnet)|node/internal/frontend/page)$' waiting='/testnet/internal/(clients|frameworks)$'
 	packages=$(go list ./... | grep -Ev '/(alerts|testnet/(process|release|internal/(production|released)|sim))$|/node/internal/tests/')
 	run packages -p 4 $(grep -Ev "$computing|$waiting" <<<"$packages")
 	# The rest have deadlines on the real clock, so they run one at a time.
