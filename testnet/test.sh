@@ -193,15 +193,25 @@ test_lint() {
 
 situations='^Test(Generated|Recorded)Situations$' # of the alerts, which promtool evaluates on simulated nodes
 
+# stories prints a regular expression for the packages in node/internal/tests that run nodes only in virtual time. A node on the real
+# clock must not get idle priority: after a stall of a second, it doubts the time of day.
+stories() {
+	local dir names=
+	for dir in node/internal/tests/*; do
+		grep -qsE 'harness\.StartNode|(fixture|nodetest)\.(Start|Eventually)' "$dir"/*_test.go || names="$names|${dir##*/}"
+	done
+	echo "/node/internal/tests/(${names#|})\$"
+}
+
 test_stories() {
-	run stories ./node/internal/tests/...
+	run stories $(go list ./node/internal/tests/... | grep -E "$(stories)")
 	run situations -run "$situations" ./alerts
-	race stories-race $(race_packages | grep /node/internal/tests/)
+	race stories-race $(race_packages | grep -E "$(stories)")
 }
 
 test_packages() {
 	local packages computing='/(cmd/openclaw-(edge|edge/deploy|testnet)|node/internal/frontend/page)$' waiting='/testnet/internal/(clients|frameworks)$'
-	packages=$(go list ./... | grep -Ev '/(alerts|testnet/(process|release|internal/(production|released)|sim))$|/node/internal/tests/')
+	packages=$(go list ./... | grep -Ev '/(alerts|testnet/(process|release|internal/(production|released)|sim))$' | grep -Ev "$(stories)")
 	run packages -p 4 $(grep -Ev "$computing|$waiting" <<<"$packages")
 	# The rest have deadlines on the real clock, so they run one at a time.
 	run computing -p 1 $(grep -E "$computing" <<<"$packages")
@@ -260,12 +270,12 @@ race_packages() {
 }
 
 test_race() {
-	local packages stories= sequential
+	local packages sequential
 	packages=$(race_packages)
-	[[ $OPENCLAW_TIER == full ]] || stories=$(grep /node/internal/tests/ <<<"$packages") # they take longest, so they start first
+	[[ $OPENCLAW_TIER != full ]] || packages=$(grep -Ev "$(stories)" <<<"$packages") # see test_stories
 	# These slow tests only read the repository's files, or use one goroutine.
 	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces|TheCacheIsBounded)$'
-	race race -skip "$sequential" $stories $(grep -v /node/internal/tests/ <<<"$packages")
+	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages
 }
 
 test_tools() {
