@@ -194,7 +194,7 @@ test_lint() {
 situations='^Test(Generated|Recorded)Situations$' # of the alerts, which promtool evaluates on simulated nodes
 
 # stories prints a regular expression for the packages in node/internal/tests that run nodes only in virtual time. A node on the real
-# clock must not get idle priority: after a stall of a second, it doubts the time of day.
+# clock must not get idle priority, or it would miss the deadlines of its tests.
 stories() {
 	local dir names=
 	for dir in node/internal/tests/*; do

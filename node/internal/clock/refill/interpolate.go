@@ -40,6 +40,15 @@ func (r *Clock) InterpolateLocal() crdt.Instant {
 	return max(local, a.local+crdt.Instant(min(time.Since(a.at), r.MaxInterpolation)))
 }
 
+// SinceTick returns the time since the last tick, or 0 if the clock does not interpolate.
+func (r *Clock) SinceTick() time.Duration {
+	a := r.anchor.Load()
+	if a == nil || r.MaxInterpolation == 0 {
+		return 0
+	}
+	return time.Since(a.at)
+}
+
 // Overtake makes Interpolate go on from a peer's reading, if that is later. Headers keep the clocks
 // only within two ticks of each other, and on a node that is behind, a bucket that a peer keeps
 // using would never refill.

@@ -41,7 +41,8 @@ const lookEvery = time.Second
 // Tick updates the clock, and returns the time and the number of corrections so far. When that
 // number grows, earlier decisions that depended on the time may be wrong.
 func (c *Clock) Tick() (now time.Time, corrections int) {
-	wall, local := c.Wall(), c.Refill.Local.Load()
+	// Both are as of the refill clock's tick, because the process may have stalled since then.
+	wall, local := c.Wall().Add(-c.Refill.SinceTick()), c.Refill.Local.Load()
 	own := wall.UnixNano() - local
 	if c.own != 0 && time.Duration(own-c.own).Abs() > time.Second { // somebody has set our clock, or the machine was asleep
 		c.known.Store(false)

@@ -2,6 +2,7 @@ package timeofday
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -88,4 +89,35 @@ func TestAClockThatWasSet(t *testing.T) {
 	w.wall = w.wall.Add(time.Hour)
 	w.pass(8 * time.Second)
 	w.want(t, "alone for two leases", true, 0)
+}
+
+// A process can stall anywhere, also between the ticks of its two clocks.
+func TestAStallIsNoJumpOfTheClock(t *testing.T) {
+	stalls := []time.Duration{0, 900 * time.Millisecond, 1100 * time.Millisecond, time.Hour}
+	for _, before := range stalls {
+		for _, between := range stalls {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld()
+				w.Wall, w.Refill.MaxInterpolation = time.Now, time.Second
+				tick := func(before, between time.Duration) (corrections int) {
+					time.Sleep(50*time.Millisecond + before)
+					began := time.Now()
+					w.Refill.Tick(began, &w.view)
+					w.reach(1)
+					if ahead := w.Now().Sub(began); ahead > 0 {
+						t.Errorf("the time is %v ahead", ahead)
+					}
+					time.Sleep(between)
+					_, corrections = w.Tick()
+					return corrections
+				}
+				want := tick(0, 0)
+				for _, stall := range [][2]time.Duration{{before, between}, {}} {
+					if got := tick(stall[0], stall[1]); got != want || !w.Known() {
+						t.Errorf("after stalls of %v and %v: %d corrections, known %v", before, between, got-want, w.Known())
+					}
+				}
+			})
+		}
+	}
 }
