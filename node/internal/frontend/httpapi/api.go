@@ -92,7 +92,7 @@ type Config struct {
 	Snapshot    func(context.Context) error
 	Backup      func(context.Context, io.Writer, lifecycle.Gap) error
 	ReadBackup  func(io.Reader) (Restore, error) // verifies a backup, and checks that it fits; nothing changes until its result is called
-	Room        func() memory.Room               // the memory that is left for an upload
+	Room        func(heap int64) memory.Room     // the memory that is left for an upload
 	Reload      func(force bool) (api.Reloaded, error)
 
 	// Gap catches up with the cluster, and returns what an export would still lack. isStrict says

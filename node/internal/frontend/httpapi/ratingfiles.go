@@ -48,8 +48,8 @@ func (s *API) importRatings(w http.ResponseWriter, r *http.Request, rest string)
 
 func (s *API) importRatingsFile(t *transfer, options rating.ImportOptions) (int, error) {
 	var file *ratingcsv.File
-	options.Memory = memory.NewEstimate(func() memory.Room {
-		room := s.Room()
+	options.Memory = memory.NewEstimate(func(heap int64) memory.Room {
+		room := s.Room(heap)
 		room.Data = room.Admitted // ratings never expire, so they must not take the room of new keys for good
 		return room
 	})

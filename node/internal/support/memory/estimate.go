@@ -3,7 +3,6 @@ package memory
 import (
 	"errors"
 	"fmt"
-	"runtime"
 )
 
 // Need is the heap that an import or a restore needs, in bytes.
@@ -42,12 +41,12 @@ func (n Need) withSnapshot() Need {
 // handles one file at a time. With a nil Estimate, everything fits.
 type Estimate struct {
 	need   Need
-	room   func() Room
+	room   func(heap int64) Room
 	before *Room // from before the file filled the heap; nil while the file is small
 }
 
 // NewEstimate returns an Estimate that compares with Room.Data and Room.Working.
-func NewEstimate(room func() Room) *Estimate { return &Estimate{room: room} }
+func NewEstimate(room func(heap int64) Room) *Estimate { return &Estimate{room: room} }
 
 // Add counts a part of the file. It returns a *NoRoomError if the caller must keep no more of the
 // file. That does not depend on part.Data, so the caller may count every row as new, and give Check
@@ -61,8 +60,7 @@ func (e *Estimate) Add(part Need) error {
 		return nil
 	}
 	if e.before == nil {
-		runtime.GC() // the last collection may have counted an earlier file
-		e.before = new(e.room())
+		e.before = new(e.room(heldHeap()))
 	}
 	if e.need.Working > e.before.Working {
 		return &NoRoomError{e.need, *e.before}
@@ -81,7 +79,7 @@ func (e *Estimate) Check(final Need) error {
 		return err
 	}
 	e.need = e.need.withSnapshot()
-	room, fits := e.room(), true
+	room, fits := e.room(0), true
 	if e.before != nil { // the heap now includes the file, and requests may have added data during the upload
 		room.Working = max(0, e.before.Working-max(0, e.before.Data-room.Data))
 		fits = e.need.Data+e.need.Working <= room.Working

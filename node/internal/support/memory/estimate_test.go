@@ -18,7 +18,7 @@ func TestAnEstimateCountsOnlyNewDataAndWorkingMemory(t *testing.T) {
 		"a small edit":           {Room{}, Room{}, Need{0, 1000}, true},
 	} {
 		room := c.before
-		e := NewEstimate(func() Room { return room })
+		e := NewEstimate(func(int64) Room { return room })
 		if err := e.Add(Need{Data: 1000 * m, Working: c.need.Working}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -19,8 +19,8 @@ func TestABudgetFollowsAResize(t *testing.T) {
 			c = container{bytes: uint64(limit), period: int64(i)}
 			process.mu.Unlock()
 			time.Sleep(time.Minute)
-			if b.Max() != limit || b.Room().Limit != limit || new(Budget).Room().Limit != limit {
-				t.Errorf("at %d MiB, Max is %d, and Room is %+v", limit>>20, b.Max(), b.Room())
+			if b.Max() != limit || b.Room(0).Limit != limit || new(Budget).Room(0).Limit != limit {
+				t.Errorf("at %d MiB, Max is %d, and Room is %+v", limit>>20, b.Max(), b.Room(0))
 			}
 			if isFull := b.Shortage() != nil; isFull != (limit < 512<<20) {
 				t.Errorf("at %d MiB, full is %v", limit>>20, isFull)

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"runtime"
 	"runtime/metrics"
 	"sort"
 )
@@ -13,9 +14,9 @@ type Room struct {
 	Working  int64 // all that an operation holds at its peak, including the data that it adds
 }
 
-// Room returns what fits now. It reads several files, and visits all buckets. Working is as of the
-// last garbage collection.
-func (b *Budget) Room() Room {
+// Room returns what fits now. It reads several files, and visits all buckets. heap is what the whole
+// process holds. If it is 0, only the node's data counts.
+func (b *Budget) Room(heap int64) Room {
 	if b == nil {
 		b = new(Budget)
 	}
@@ -23,11 +24,9 @@ func (b *Budget) Room() Room {
 	if limit == 0 {
 		limit = int64(min(hardLimit(), unlimited))
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
 	sizes := b.sizes(true)
 	used := sizes.total(threshold(limit))
-	held := max(used, int64(live[0].Value.Uint64())-emptyHeap)
+	held := max(used, heap-emptyHeap)
 	room := Room{Limit: limit, Data: max(0, heapPart(limit, lastingPart)-used), Working: max(0, heapPart(limit, workingPart)-held)}
 	room.Admitted = room.Data
 	if b.Max() > 0 {
@@ -38,4 +37,15 @@ func (b *Budget) Room() Room {
 		}))
 	}
 	return room
+}
+
+// heldHeap runs a garbage collection, and returns the heap that the process holds. The collector
+// counts all that is allocated while it runs as live, so that is left out.
+func heldHeap() int64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	metrics.Read(samples)
+	before := samples[0].Value.Uint64()
+	runtime.GC()
+	metrics.Read(samples)
+	return max(0, int64(samples[1].Value.Uint64())-int64(samples[0].Value.Uint64()-before))
 }

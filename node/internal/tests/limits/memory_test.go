@@ -286,11 +286,11 @@ func TestTablesKnowTheirHeap(t *testing.T) {
 	} {
 		withMemory(t, []int64{1 << 30}, func(nodes []*harness.Operator) {
 			budget := nodes[0].Limiter.Store().Budget()
-			room, before := budget.Room().Data, heap()
+			room, before := budget.Room(0).Data, heap()
 			for i := range count {
 				add(nodes[0], i)
 			}
-			counted, used := float64(room-budget.Room().Data)/count, (heap()-before)/count
+			counted, used := float64(room-budget.Room(0).Data)/count, (heap()-before)/count
 			t.Logf("%s: %.0f bytes are counted, and %.0f used", name, counted, used)
 			if counted < used*0.8 || counted > used*1.2 {
 				t.Errorf("%s: they differ by more than a fifth", name)
