@@ -135,8 +135,8 @@ func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 
 // MayHaveKeptRates records that a reload may have taken effect at any time up to now, so the old
 // rates may have applied until then. before is a copy of the model from before the reload.
-func (m *Model) MayHaveKeptRates(before *Model) {
-	if !m.Tolerates(Downtime) {
+func (m *Model) MayHaveKeptRates(before *Model, why Limitation) {
+	if !m.Tolerates(why) {
 		return
 	}
 	for _, d := range before.deferred { // a charge that waited for its limit to return may have come before or after that refill
@@ -166,7 +166,7 @@ func (m *Model) MayHaveKeptWindows(before *Model) {
 		if b == nil || old.Window == l.Window || !l.UsesRefillClock() {
 			continue
 		}
-		if (ended(old) || ended(l)) && m.Tolerates(Downtime) {
+		if (ended(old) || ended(l)) && m.Tolerates(EditSpread) {
 			b.Margin += was.Used + was.Margin
 		}
 	}

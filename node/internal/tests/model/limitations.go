@@ -33,6 +33,7 @@ const (
 	MissedErasure      Limitation = "MissedErasure"      // erased usage of a short window may return from a node that was away
 	PartitionedAccount Limitation = "PartitionedAccount" // the sides of a partition refill and forgive usage by different sizes
 	MissedRate         Limitation = "MissedRate"         // a node that was away may apply a faster rate to the moments before the change
+	EditSpread         Limitation = "EditSpread"         // nodes keep the old rates and short windows until an edit reaches them
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and the count of earlier ones may or may not survive an edit
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
@@ -61,6 +62,7 @@ var Citations = map[Limitation]string{
 	CrashLoss:          "L12",
 	OpenPartition:      "L13",
 	PartitionedAccount: "L20",
+	EditSpread:         "L37",
 	EditedLock:         "L18",
 	Lapsed:             "L18",
 	RestoreFull:        "L35",

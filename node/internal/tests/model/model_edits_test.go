@@ -220,7 +220,7 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 		down := pick(g, 0, 0, time.Minute, 5*24*time.Hour)
 		w.model.ReloadAfter(cfg, down)
 		w.startAllAfter(down)
-		w.model.MayHaveKeptRates(before)
+		w.model.MayHaveKeptRates(before, model.Downtime)
 	}
 	if cfg.HasStrict() || changesKind { // the first strict limit needs an election
 		w.sleep(time.Second)
@@ -243,7 +243,7 @@ func (w *world) restartOneWith(change, file string, cfg model.Config) {
 	before := w.model.Clone()
 	w.model.Reload(cfg)
 	w.startAgain()
-	w.model.MayHaveKeptRates(before)
+	w.model.MayHaveKeptRates(before, model.EditSpread)
 	w.model.MayHaveKeptWindows(before)
 	w.check(w.cluster.configure(file))
 }
