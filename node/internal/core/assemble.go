@@ -281,7 +281,8 @@ func (n *Node) newCollections() (err error) {
 		Limit: cfg.RatingsLimit, Takes: n.Limiter, Refill: n.refill, Writer: n.writer, Wall: n.wallNow, Quiet: quiet, Dropped: n.dropped,
 	})
 	n.Reservations = reserve.New(reserve.Config{
-		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
+		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet,
+		Wall: n.Limiter.Now, Precise: n.Limiter.PreciseTime,
 		Settled: n.life.caughtUp, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, WasCounted: n.history.WasCounted, Dropped: n.dropped,
 		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt,
 		Journal: n.strict.JournalParts, Commit: n.strict.CommitParts, TookOver: n.history.TookOver,

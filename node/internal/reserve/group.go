@@ -139,10 +139,19 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	return Reserved{ID: op.ID, Expires: op.Expires}, nil
 }
 
+// startOfTTL returns the time from which a new deadline counts. After a stall, Wall is behind by
+// that stall until the next tick.
+func (r *Reservations) startOfTTL() time.Time {
+	if r.Precise == nil {
+		return r.Wall()
+	}
+	return r.Precise()
+}
+
 // ReserveHere is like ReserveScreened, but never forwards to the leader. If the cluster has strict
 // limits, it also returns the IDs of the parts.
 func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, parts []Part, err error) {
-	now := r.Wall()
+	now := r.startOfTTL()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
 	marked := markSlot([12]byte(base[:]), group, asks)
 	if marked != [12]byte(base[:]) {

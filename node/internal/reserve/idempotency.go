@@ -132,7 +132,7 @@ func (k Keyed) Do(op *limiter.Operation) error {
 // response relies on. term is ignored.
 func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
 	r := k.R
-	now := r.Wall()
+	now := r.startOfTTL()
 	op.Key = markSlot(op.Key, op.Group, op.Asks)
 	base := reservations.NewID(op.Key, now.Unix(), now.Add(op.TTL+time.Second-1).Unix())
 	r.checkID(&base, "")

@@ -56,7 +56,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
 	}
-	wall := r.Wall()
+	wall := r.startOfTTL()
 	now := wall.Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +79,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.mayArrive(doubtful, parts[0].rec) {
 		parts = append(parts, doubtful...) // include parts that may be in transit, so that the renewal is rejected until they arrive
 	}
-	// Wall can be up to one tick behind. Truncating it instead of rounding could make the
-	// reservation expire before its ttl.
+	// Truncating the time instead of rounding it could cost the reservation a second of its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // renewals get extra room, so that a running call continues when new reservations are rejected
 	missing := 0

@@ -142,6 +142,7 @@ type Config struct {
 	View          func() *gossip.View
 	Settled       func() bool       // see caughtUp
 	Wall          func() time.Time  // the clock that deadlines go by
+	Precise       func() time.Time  // like Wall, but never as of an earlier tick; nil: Wall
 	Quiet         time.Duration     // after a change every node has it
 	Dropped       *dropped.Recorder // may be nil
 
