@@ -102,6 +102,8 @@ func TestImportsAndRestoresStayBelowTheLimitThatTheyAskFor(t *testing.T) {
 		{"subjects", "/-/ratings", "subject,rater,vote", "product-%08d,user-%d,1", 250_000},
 		{"votes", "/-/ratings", "subject,rater,vote", "product-%08[2]d,user-%[1]d,1", 1_000_000},
 		{"plans", "/-/plans", "org,plan", "customer%08[1]d,pro", 250_000},
+		{"long IDs", "/-/plans", "org,plan,quota", "customer%028d,pro,1%d", 250_000},
+		{"notes", "/-/plans", "org,plan,blocked,quota", "customer%092[1]d,pro,note %0160[1]d,1%[2]d", 100_000},
 		{"overrides", "/-/plans", "org,rate,quota", "customer%08d,5,%d", 100_000},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package durable
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 )
 
@@ -74,6 +75,11 @@ func (j *Journal) enqueue(s *stage, entries [][]byte) *Pending {
 		s.next = &Pending{done: make(chan struct{})}
 		s.last = s.next
 	}
+	size := 0
+	for _, entry := range entries {
+		size += recordHeader + len(entry)
+	}
+	s.next.records = slices.Grow(s.next.records, size) // in steps, an import would leave several copies of itself on the heap
 	for _, entry := range entries {
 		s.next.records = appendRecord(s.next.records, entry)
 	}

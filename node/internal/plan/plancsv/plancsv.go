@@ -176,7 +176,7 @@ func (r *Row) need() memory.Need {
 	if r.Blocked != nil {
 		text += memory.TextBytes(len(*r.Blocked))
 	}
-	return memory.Need{Data: 190 + text + 100*overrides, Working: 320 + 3*text + 150*min(1, overrides) + 200*overrides}
+	return memory.Need{Data: 190 + text + 100*overrides, Working: 288 + 4*text + 150*min(1, overrides) + 200*overrides}
 }
 
 func (r *Row) hasChange() bool {
