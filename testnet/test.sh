@@ -143,9 +143,10 @@ deferred() { grep 'runs with bash testnet/test.sh,' "$log/unit.json" | sed -E "s
 
 # Many of these tests have deadlines on the real clock. Their packages are compiled by now, and they mostly wait, so a few run at once.
 test_integration() {
-	local tests
+	local tests rehearsal=TestAPersonRehearsesAPartition # its alerts' timers are ten times as fast, so it runs alone
 	tests=$(any_of $(deferred Test '[^"/]+'))
-	run integration -p 3 -run "$tests" -skip '^TestDrill$' $(deferred Package '[^"]+' | grep -Ev '/testnet/(process|release|internal/(production|released))$')
+	run integration -p 3 -run "$tests" -skip "$(any_of TestDrill $rehearsal)" $(deferred Package '[^"]+' | grep -Ev '/testnet/(process|release|internal/(production|released))$')
+	run rehearsal -run "$(any_of $rehearsal)" ./cmd/openclaw-testnet
 	test_processes -run "$tests"
 }
 
